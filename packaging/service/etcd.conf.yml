@@ -108,7 +108,7 @@
 # Memory for requests in flight, responses and watch queues (0: a quarter of the memory limit, at most 1 GiB).
 #memory-budget-bytes: 0
 
-# How often the copy of the data at member/snap/db is renewed (0: no copy; not set: by load and size).
+# Longest age of member/snap/db, which then is never deleted for room (0: no file; not set: 2 to 5 s).
 #db-file-interval: 5m
 
 # Number of network threads (0: use the Raft thread; auto: half of the usable CPUs, at most 8, or 0 below three CPUs).

@@ -186,7 +186,12 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   const bool lacks_snapshot = store.head.is_installing || store.head.index < out->snapshot.index;
   if (Status marked = lacks_snapshot ? mark_store_as_copy(disk, store_dir) : Status(); !marked.ok()) return marked;
   if (lacks_snapshot) out->marks.store.is_copy = true;
-  const InstallOptions install{.write_bytes = cluster::plan_memory(config).install_batch};
+  const MemberDatabase database(disk, config.member_dir());
+  const auto keeps = [&database, mode = export_mode(config)](uint64_t bytes) {
+    return mode != ExportMode::kOff && database.check_room(mode, bytes).ok();
+  };
+  const InstallOptions install{
+      .write_bytes = cluster::plan_memory(config).install_batch, .keeps = keeps, .kept_path = database.path()};
   Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index, install);
   if (!installed.ok()) return installed;
   Status completed = legacy->complete(*out->engine);  // earlier releases did this after the import, and may have been killed

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <string>
 
 #include "datadir/progress.h"
@@ -11,19 +10,14 @@
 
 namespace datadir {
 
-// Is told the progress before each step. Its error ends the work.
-using WriteCheck = std::function<base::Status(uint64_t done, uint64_t total)>;
-
 struct DatabaseFile {
   enum class Checksum {
     kDigest,  // SHA-256 behind the file, as in snapshot files
-    kSeal,    // storage/bolt/seal.h, which marks it as our export
     kNone,
   };
   std::string path;
   std::string unfinished;  // the temporary name, in the same directory
   Checksum checksum = Checksum::kDigest;
-  WriteCheck check = nullptr;  // with one, the file is synced as it grows, so that no long sync follows the last check
 };
 
 // Durably gives the complete, synced file its name.

@@ -454,13 +454,6 @@ cluster::Config config_of_directory(const std::string& data_dir, const std::stri
   return config;
 }
 
-bool is_database_current(io::Disk& disk, const std::string& member_dir) {
-  io::OverlayDisk unchanged(disk);  // takes no lock, and works on a read-only file system
-  const Result<FoundStore> ours = OpenStore(unchanged).find(member_dir, nullptr);
-  const Result<StoreHead> database = MemberDatabase(disk, member_dir).head();
-  return ours.ok() && database.ok() && database->index >= ours->head.index;
-}
-
 Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const FoundStore& store,
                           const storage::WalSnapshot& snapshot, const storage::WalContents& log) {
   const bool tolerates_truncation = config.unsafe_no_fsync || config.force_new_cluster;

@@ -59,9 +59,6 @@ base::Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& confi
 // For tools, which know only the directories of a member. `wal_dir`: empty for member/wal.
 cluster::Config config_of_directory(const std::string& data_dir, const std::string& wal_dir);
 
-// Whether member/snap/db has all that member/store has. False if either cannot be read. Does not wait for a running member.
-bool is_database_current(io::Disk& disk, const std::string& member_dir);
-
 // Checks that the log, read from `snapshot` on, belongs to the store. Changes neither. With `force_new_cluster`, a log that
 // ends too early is reported with etcd's text. kDataLoss: they do not match.
 base::Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const FoundStore& store,

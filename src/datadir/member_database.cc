@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "datadir/data_dir.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/snapshot_file.h"
@@ -10,6 +11,7 @@
 #include "mvcc/revision.h"
 #include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/bolt/reader.h"
 #include "storage/bolt/seal.h"
 #include "storage/damage.h"
 #include "storage/leveldb/leveldb_records.h"
@@ -25,7 +27,8 @@ using base::Status;
 
 constexpr uint64_t kComparedRowBytesMax = 2u << 20;  // every start reads them
 constexpr uint64_t kStartBytes = 4u << 20;           // for the small files that a start writes
-constexpr uint64_t kSmallExportBytes = 1u << 20;     // its room makes no difference to the member
+constexpr uint64_t kSmallExportBytes = 4u << 20;     // with its garbage; its room makes no difference to the member
+constexpr uint64_t kReturnMarginBytes = 8u << 20;    // so that a file which has given way does not come and go
 
 // Whether `store` has the revisions of `file`, except for those that it has compacted, and no others before them. Clusters that
 // were founded with the same flags have the same ids, so only this tells them apart.
@@ -72,16 +75,17 @@ Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const sto
   return is_export.ok() ? has_earlier_rows(**file, store, *is_export) : is_export;
 }
 
-uint64_t releasable_export_bytes(const cluster::Config& config, io::Disk& disk) {
-  if (export_mode(config) != ExportMode::kAutomatic) return 0;
-  const Result<io::FileInfo> file = disk.stat(config.paths().database());
-  // Without the probe, Go etcd has run here last, and the file is its own.
-  return file.ok() && file->size_bytes > kSmallExportBytes && disk.stat(config.paths().probe()).ok() ? file->size_bytes : 0;
-}
+bool gives_way(ExportMode mode, uint64_t bytes) { return mode == ExportMode::kAutomatic && bytes > kSmallExportBytes; }
+
+Status no_room_for_export() { return {Code::kResourceExhausted, "the member needs the disk space for its store and its log"}; }
 
 bool release_export(const cluster::Config& config, io::Disk& disk) {
   const MemberDatabase database(disk, config.member_dir());
-  if (releasable_export_bytes(config, disk) == 0 || !database.remove().ok()) return false;
+  const auto file = storage::bolt::Reader::open(disk, database.path());
+  const Result<io::FileInfo> info = disk.stat(database.path());
+  if (!info.ok() || !gives_way(export_mode(config), file.ok() ? (*file)->size_bytes() : info->size_bytes)) return false;
+  // Without the probe, Go etcd has run here last, and the file is its own.
+  if (!disk.stat(config.paths().probe()).ok() || !database.remove().ok()) return false;
   base::log::warn("deleted the database file, because the member needs its disk space", {{"path", database.path()}});
   return true;
 }
@@ -111,16 +115,15 @@ bool MemberDatabase::is_snapshot_file() const {
   return info.ok() && has_digest(info->size_bytes);
 }
 
-DatabaseFile MemberDatabase::replacement() const {
-  return {
-      .path = path_, .unfinished = io::join(io::parent(path_), kUnfinishedDatabase), .checksum = DatabaseFile::Checksum::kSeal};
-}
+std::string MemberDatabase::unfinished_path() const { return io::join(io::parent(path_), kUnfinishedDatabase); }
 
-Status MemberDatabase::check_room(uint64_t size, uint64_t unwritten) const {
+Status MemberDatabase::check_room(ExportMode mode, uint64_t bytes) const {
   const Result<uint64_t> room = disk_.free_bytes(io::parent(path_));
-  const uint64_t reserve = size <= kSmallExportBytes ? 4 * kSmallExportBytes : 2 * storage::kWalSegmentBytes;
-  if (!room.ok() || *room >= unwritten + reserve) return {};
-  return {Code::kResourceExhausted, "the copy would leave too little disk space for the member"};
+  uint64_t reserve = store_reserve_bytes(bytes);
+  // The file may double before it is rewritten.
+  if (gives_way(mode, 2 * bytes)) reserve += storage::kWalSegmentBytes + kExportMarginBytes + kReturnMarginBytes;
+  if (!room.ok() || *room >= bytes + reserve) return {};
+  return no_room_for_export();
 }
 
 Status MemberDatabase::settle(const storage::Engine& store, ExportMode mode, bool is_imported) const {
@@ -137,7 +140,7 @@ Status MemberDatabase::settle(const storage::Engine& store, ExportMode mode, boo
     if (sealed.code() != Code::kDataLoss) {
       done = set_aside();
     } else {
-      base::log::warn("the database file is damaged; the next export replaces it", {{"error", sealed}});
+      base::log::warn("the database file is damaged; a new one replaces it", {{"error", sealed}});
       if (mode != ExportMode::kOff) return sealed;
       done = remove();
     }

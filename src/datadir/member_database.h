@@ -11,14 +11,13 @@
 
 #include "cluster/config.h"
 #include "cluster/paths.h"
-#include "datadir/database_file.h"
 #include "datadir/store_head.h"
 #include "io/disk.h"
 #include "storage/engine.h"
 
 namespace datadir {
 
-// What --db-file-interval says. Only an automatic export is limited in its cost, and gives way on a short disk.
+// What --db-file-interval says. Only an automatic export gives way on a short disk.
 enum class ExportMode { kOff, kAutomatic, kAtInterval };
 ExportMode export_mode(const cluster::Config& config);
 
@@ -26,9 +25,12 @@ ExportMode export_mode(const cluster::Config& config);
 // it reads a few megabytes at most.
 base::Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const storage::Engine& store);
 
-// The space that deleting an automatic export would free; 0 if it is not worth that.
-uint64_t releasable_export_bytes(const cluster::Config& config, io::Disk& disk);
-// Deletes such an export, because the member needs its room. Returns whether it has.
+// Whether an export of `bytes` is deleted when the member needs its room.
+bool gives_way(ExportMode mode, uint64_t bytes);
+// A running member does that while clients may write less than this, and has a new one only if they may write more.
+inline constexpr uint64_t kExportMarginBytes = 32u << 20;
+base::Status no_room_for_export();
+// Deletes such an export. Returns whether it has.
 bool release_export(const cluster::Config& config, io::Disk& disk);
 // Does so for a start on member/store, if it would fail otherwise.
 void make_room_for_start(const cluster::Config& config, io::Disk& disk);
@@ -44,11 +46,11 @@ class MemberDatabase {
   bool is_snapshot_file() const;
 
   // Where to write a new file. The old one stays until the new one is complete.
-  DatabaseFile replacement() const;
-  // Fails if a new file of `size` bytes, of which `unwritten` are still to come, would take room that the member needs.
-  base::Status check_room(uint64_t size, uint64_t unwritten) const;
+  std::string unfinished_path() const;
+  // kResourceExhausted if a new file of `bytes` would take room that the member needs.
+  base::Status check_room(ExportMode mode, uint64_t bytes) const;
 
-  // For a member that starts on `store`: afterwards the file, if any, is an export that the next one may overwrite. Failures
+  // For a member that starts on `store`: afterwards the file, if any, is an export that may be continued or replaced. Failures
   // are logged. `is_imported`: the store has just been made of the file. Returns the damage of an export that must be renewed.
   base::Status settle(const storage::Engine& store, ExportMode mode, bool is_imported = false) const;
   // Records in the probe, which the next start empties, that the member has stopped with a complete export. An archive of the

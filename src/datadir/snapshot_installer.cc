@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
+#include "datadir/database_file.h"
 #include "datadir/received_database.h"
 #include "io/big_files.h"
 #include "storage/keyspace.h"
@@ -51,7 +52,8 @@ Status SnapshotInstaller::open() {
   old_->seek(storage::row_key(storage::kBuckets[0], ""));
   new_ = std::move(*reader);
   Status done = *is_consumed ? Status() : mark();
-  if (done.ok() && (*is_consumed || new_->size_bytes() >= options_.consumed_bytes_min)) {
+  is_kept_ = options_.keeps != nullptr && options_.keeps(new_->size_bytes()) && !*is_consumed;
+  if (done.ok() && (*is_consumed || (!is_kept_ && new_->size_bytes() >= options_.consumed_bytes_min))) {
     // The new name also keeps another database of the same index, which a leader may send meanwhile, apart from this one.
     if (!*is_consumed) done = disk_.rename(path_, consumed_path());
     if (done.ok()) done = open_consumed();
@@ -188,6 +190,8 @@ Result<bool> SnapshotInstaller::step() {
   batch_.erase(marker_key());
   batch_.erase(checkpoint_key());
   if (Status done = write(); !done.ok()) return done;
+  // If this fails, the file that is there is brought up to date or replaced, as at a start.
+  if (is_kept_) (void)put_in_place(disk_, {.path = options_.kept_path, .unfinished = path_});
   return true;
 }
 

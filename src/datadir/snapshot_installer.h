@@ -5,12 +5,13 @@
 // Invariant: a marker row is written first and erased last, and what is not durably installed stays in the database; a start
 // that finds the marker continues the installation.
 //
-// A large database is consumed, so that the disk need not hold it twice. It is renamed (kConsumedSuffix), and after each
-// sixteenth of it comes a checkpoint: 1. the rows so far become durable, 2. a row records the next key, 3. the space of the
-// leaves before that key is released.
+// The database becomes member/snap/db if there is room. Otherwise a large one is consumed, so that the disk need not hold it
+// twice. It is renamed (kConsumedSuffix), and after each sixteenth of it comes a checkpoint: 1. the rows so far become
+// durable, 2. a row records the next key, 3. the space of the leaves before that key is released.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -27,6 +28,9 @@ namespace datadir {
 struct InstallOptions {
   size_t write_bytes = 2u << 20;           // of one engine write
   uint64_t consumed_bytes_min = 8u << 20;  // a smaller database stays whole
+  // Is asked once, with the size of the database, whether that is to stay whole and become `kept_path`. Null: no.
+  std::function<bool(uint64_t bytes)> keeps = nullptr;
+  std::string kept_path{};
 };
 
 class SnapshotInstaller {
@@ -71,6 +75,7 @@ class SnapshotInstaller {
   std::string new_key_;  // with the bucket's byte; empty: no more
   uint64_t rows_written_ = 0;
   size_t seen_bytes_ = 0;
+  bool is_kept_ = false;
 
   std::unique_ptr<io::File> consumed_;  // null: the database stays whole
   std::optional<Extent> leaf_;          // that of new_key_

@@ -6,10 +6,8 @@
 
 #include "base/log.h"
 #include "base/os/cgroup.h"
-#include "datadir/member_database.h"
 #include "io/real_disk.h"
 #include "lifecycle/directory_claim.h"
-#include "lifecycle/export_limits.h"
 #include "lifecycle/life.h"
 #include "lifecycle/ports.h"
 #include "lifecycle/probes.h"
@@ -52,7 +50,7 @@ class Runner final : public Shell {
   Failure hold_clients();
   Event serve();
   bool close();
-  void renew_database(bool may_be_downgraded);
+  void keep_way_back();
 
   cluster::Config config_;
   const Observer& observer_;
@@ -198,7 +196,7 @@ Event Runner::serve() {
   const bool is_stopped = std::holds_alternative<event::Stopped>(result);
   const bool may_be_downgraded = is_stopped && service_->may_be_downgraded();
   if (close()) {
-    if (is_stopped) renew_database(may_be_downgraded);
+    if (may_be_downgraded || (is_stopped && config_.hold_cluster_version)) keep_way_back();
     return result;
   }
   if (context_.stop.stop_requested() || std::holds_alternative<event::Removed>(result)) return event::Stopped();
@@ -216,18 +214,12 @@ bool Runner::close() {
   return false;
 }
 
-// Go etcd starts on the directory after this. A member that keeps the way back open takes all the time and room that it needs.
-void Runner::renew_database(bool may_be_downgraded) {
-  const datadir::ExportMode mode = datadir::export_mode(config_);
-  const bool is_required = may_be_downgraded || config_.hold_cluster_version || mode == datadir::ExportMode::kAtInterval;
-  const datadir::MemberDatabase database(disk_, config_.member_dir());
-  const datadir::WriteCheck limit = limit_export_at_stop(clock_, database);
-  if (!is_required && mode == datadir::ExportMode::kOff) return;
-  if (!is_required && datadir::is_database_current(disk_, config_.member_dir())) return database.mark_as_final();
+// An older Go etcd may start on the directory next. It needs a Raft snapshot after a downgrade, and a database even if the
+// member keeps none.
+void Runner::keep_way_back() {
   // Opening the store for writing would hide that this run has written to it (storage/leveldb/left_over.h).
   const auto member = offline::StoppedMember::open_read_only(disk_, config_.data_dir, [] { return false; }, config_.wal_dir);
-  const base::Status written =
-      member.ok() ? (*member)->leave_database(nullptr, is_required ? nullptr : limit, /*is_settled=*/true) : member.status();
+  const base::Status written = member.ok() ? (*member)->leave_database(nullptr, /*is_settled=*/true) : member.status();
   if (!written.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", written}});
 }
 

@@ -16,6 +16,7 @@
 #include "base/os/seccomp.h"
 #include "cluster/memory_plan.h"
 #include "datadir/force_new_cluster.h"
+#include "datadir/member_database.h"
 #include "lifecycle/probes.h"
 #include "lifecycle/ready_notice.h"
 #include "lifecycle/root_login.h"
@@ -307,14 +308,10 @@ void Service::start() {
   }
   recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
-  if (datadir::export_mode(config_) != datadir::ExportMode::kOff) {
-    database_mirror_ = std::make_unique<DatabaseMirror>(database_mirror_parts(*node_));
-    node_->components().defragmenter.set_renew_database(std::bind_front(&DatabaseMirror::renew, database_mirror_.get()));
-  }
   node_->start([this] {
     set_up_root_login(node_->components(), [this](const Status& status) {
       if (!status.ok()) return runtime_.loop().post([this, status] { hand_over_and_close(Failure{status}); });
-      database_mirror_ != nullptr ? database_mirror_->on_caught_up([this] { become_ready(); }) : become_ready();
+      become_ready();
     });
   });
   if (!config_.client_tls.crl_file.empty() || !config_.peer_tls.crl_file.empty()) watch_revocations();
@@ -508,6 +505,7 @@ void Service::close() {
 // First the clients' calls finish or time out, then the member makes the applied state durable.
 asio::awaitable<void> Service::close_in_order() {
   traffic_.stop();
+  node_->components().defragmenter.stop();  // Its call would hold up the drain below.
   const auto* const damaged = std::get_if<event::Damaged>(&*result_);
   recorder_->stop(damaged != nullptr ? damaged->found.cause : std::string());
   context_.ports.refuse(web::Port::kClient);

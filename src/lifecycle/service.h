@@ -12,7 +12,6 @@
 #include "base/fatal_handler.h"
 #include "lifecycle/audit.h"
 #include "lifecycle/call_observer.h"
-#include "lifecycle/database_mirror.h"
 #include "lifecycle/file_watch.h"
 #include "lifecycle/peer_link.h"
 #include "lifecycle/ports.h"
@@ -129,7 +128,6 @@ class Service {
   std::unique_ptr<member::ActivityRecorder> recorder_;
   std::unique_ptr<web::ActivityPages> activity_pages_;
   std::optional<FileWatch> file_watch_;
-  std::unique_ptr<DatabaseMirror> database_mirror_;  // null with --db-file-interval=0
   std::optional<base::FatalHandler> fatal_handler_;
 
   bool had_log_ = false;  // before it was opened

@@ -74,22 +74,6 @@ backup::MemberParts backup_parts(const member::Node& node) {
           .lineage = all.lineage.lineage()};
 }
 
-DatabaseMirror::Parts database_mirror_parts(const member::Node& node) {
-  const member::Components& all = node.components();
-  const auto is_new = [&membership = all.membership] {
-    const cluster::Member* const self = membership.find(membership.self());
-    return self == nullptr || self->client_urls.empty();
-  };
-  return {.config = all.config,
-          .environment = all.environment,
-          .consensus = all.consensus,
-          .store = all.store,
-          .health = all.health,
-          .maintainer = all.maintainer,
-          .commits = all.commits,
-          .is_new = is_new};
-}
-
 recovery::RemovalParts removal_parts(const member::Node& node) {
   const member::Components& all = node.components();
   return {.config = all.config,

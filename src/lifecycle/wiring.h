@@ -7,7 +7,6 @@
 
 #include "api/services.h"
 #include "backup/live/member_parts.h"
-#include "lifecycle/database_mirror.h"
 #include "member/activity/recorder.h"
 #include "member/node.h"
 #include "recovery/auto_member.h"
@@ -23,7 +22,6 @@ std::unique_ptr<web::Pages> make_pages(asio::io_context& home, member::Node& nod
 
 member::ActivityRecorder::Parts recorder_parts(const member::Node& node);
 backup::MemberParts backup_parts(const member::Node& node);
-DatabaseMirror::Parts database_mirror_parts(const member::Node& node);
 recovery::RemovalParts removal_parts(const member::Node& node);
 std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node);
 // recovery::donate_snapshot() for this node, which must live as long as `loop` runs.

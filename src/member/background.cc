@@ -12,6 +12,7 @@
 #include "member/integrity/lineage_keeper.h"
 #include "member/integrity/self_repair.h"
 #include "member/maintenance/auto_compactor.h"
+#include "member/maintenance/database_mirror.h"
 #include "member/maintenance/defragmenter.h"
 #include "member/maintenance/index_keeper.h"
 #include "member/maintenance/maintainer.h"
@@ -69,6 +70,7 @@ void Background::create_maintenance(const datadir::DataDir& data) {
       .on_compacted = [this] { on_compacted(); },
       .db_size_bytes = parts_.db_size_bytes,
       .db_size_in_use_bytes = parts_.db_size_in_use_bytes,
+      .may_erase = [this](base::Index compaction) { return database->may_erase(compaction); },
   });
   defragmenter = std::make_unique<Defragmenter>(Defragmenter::Parts{
       .config = parts_.config,
@@ -77,8 +79,11 @@ void Background::create_maintenance(const datadir::DataDir& data) {
       .size_bytes = parts_.db_size_bytes,
       .in_use_bytes = parts_.db_size_in_use_bytes,
       .when_compacted = std::bind_front(&Maintainer::when_compacted, maintainer.get()),
-      .erase_copies =
-          [this](const std::function<void()>& done) { index->start_over([this, done] { copy_remover->run(done); }); },
+      .drops = [this] { return parts_.backend.drops(); },
+      .has_damage = [this] { return !repair->store_damage().empty(); },
+      .erase_from_database = std::bind_front(&DatabaseMirror::erase_dropped_rows, database.get()),
+      .erase_from_index = std::bind_front(&IndexKeeper::start_over, index.get()),
+      .erase_copies = [this](const std::function<void()>& done) { copy_remover->run(done); },
   });
   copy_remover = std::make_unique<CopyRemover>(CopyRemover::Parts{
       .config = parts_.config,
@@ -105,7 +110,8 @@ void Background::create_maintenance(const datadir::DataDir& data) {
                .store_used_bytes = parts_.db_size_in_use_bytes,
                .uncommitted_bytes = [this] { return parts_.backend.pending_row_bytes(); },
                .segment_left_bytes = [this] { return parts_.driver->wal_segment_bytes_left(); },
-               .shrink_wal = [this] { parts_.driver->shrink_wal(); }},
+               .shrink_wal = [this] { parts_.driver->shrink_wal(); },
+               .database = database.get()},
       .lacks_successor = parts_.lacks_successor,
   });
   prefix_quotas = std::make_unique<QuotaTable>(*parts_.store, parts_.environment.loop);
@@ -188,6 +194,7 @@ void Background::start() {
     });
   }
   defragmenter->run_at_start();
+  database->schedule();
   value_log_gc.start();
   index->schedule_work();
   versions->start();
@@ -211,6 +218,7 @@ void Background::tick(base::Instant now) {
 void Background::stop() {
   maintainer->stop();
   defragmenter->stop();
+  database->stop();
   value_log_gc.stop();
   versions->stop();
   auto_compactor->stop();
@@ -219,6 +227,11 @@ void Background::stop() {
   divergence->stop();
   releases->stop();
   go_comparison->stop();
+}
+
+void Background::finish() {
+  index->finish();
+  if (datadir::DatabaseKeeper* const keeper = database->keeper()) keeper->close();
 }
 
 // --- events ---
@@ -233,6 +246,7 @@ void Background::on_committed() {
 void Background::on_diverged() {
   lineage->when_replaceable([this] { repair->on_diverged(divergence->state().index); });
   health.fail(errors::diverged());
+  database->schedule();
 }
 
 void Background::on_compacted() {
@@ -240,6 +254,7 @@ void Background::on_compacted() {
   defragmenter->run_if_worthwhile(!quota->disk().has_room_for(kDeadBytesMax));
   value_log_gc.on_rows_erased();
   repair->on_compacted();
+  database->on_compacted();
 }
 
 }  // namespace member

@@ -15,6 +15,7 @@ namespace member {
 
 class AutoCompactor;
 class CopyRemover;
+class DatabaseMirror;
 class GoComparison;
 class IndexKeeper;
 
@@ -50,6 +51,8 @@ class Background {
   void tick(base::Instant now);
   // Leaves `repair` and `watchers` running, which the node stops later.
   void stop();
+  // On the commit thread, after the last commit.
+  void finish();
   void on_committed();
 
  private:
@@ -59,13 +62,15 @@ class Background {
   const Parts parts_;
 
  public:
-  // The order is that of destruction, reversed. The node creates `watchers` and `reconfiguration`, which need its other parts.
+  // The order is that of destruction, reversed. The node creates `database`, `watchers` and `reconfiguration`,
+  // which need its other parts.
   std::unique_ptr<IndexKeeper> index;
   std::unique_ptr<Maintainer> maintainer;
   std::unique_ptr<Defragmenter> defragmenter;
   std::unique_ptr<CopyRemover> copy_remover;
   ValueLogGc value_log_gc;
   Health health;
+  std::unique_ptr<DatabaseMirror> database;
   std::unique_ptr<SelfRepair> repair;
   std::unique_ptr<DiskLiveness> disk_liveness;
   uint64_t engine_writes = 0;  // completed ones

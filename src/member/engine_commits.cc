@@ -84,7 +84,10 @@ void EngineCommits::write_ahead() {
   if (part == nullptr) return;
   auto status = std::make_shared<Status>();
   parts_.environment.engine_writer().submit(
-      [this, part, status] { *status = parts_.backend.run(*part); },
+      [this, part, status] {
+        *status = parts_.backend.run(*part);
+        if (status->ok() && parts_.follow) parts_.follow(*part);
+      },
       [this, part, status] {
         if (!status->ok()) {
           base::fatal("store: the state of the disk is unknown after a failed write: " + status->to_string());
@@ -147,6 +150,7 @@ void EngineCommits::run(std::shared_ptr<storage::Commit> commit, base::Term term
         const base::Instant before = clock.now();
         result->status = parts_.backend.run(*commit);
         result->took = clock.now() - before;
+        if (result->status.ok() && parts_.follow) parts_.follow(*commit);
       },
       [this, commit, result, term] {
         Metrics& metrics = parts_.environment.metrics;

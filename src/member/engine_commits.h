@@ -39,6 +39,8 @@ class EngineCommits {
     std::function<void(base::Index index, base::Term term)> on_committed;
     // The rows written ahead are in the engine; more may follow.
     std::function<void()> on_written_ahead;
+    // On the commit thread, after each write that has succeeded. May be null.
+    std::function<void(const storage::Commit&)> follow = nullptr;
   };
 
   explicit EngineCommits(Parts parts) : parts_(std::move(parts)) {}

@@ -13,7 +13,6 @@
 #include "cluster/memory_plan.h"
 #include "cluster/v2_store.h"
 #include "datadir/force_new_cluster.h"
-#include "datadir/member_database.h"
 #include "datadir/takeover/member_rows.h"
 #include "member/access/access.h"
 #include "member/admission/admission.h"
@@ -22,6 +21,7 @@
 #include "member/integrity/lineage_keeper.h"
 #include "member/integrity/self_repair.h"
 #include "member/leases.h"
+#include "member/maintenance/database_mirror.h"
 #include "member/maintenance/index_keeper.h"
 #include "member/metrics.h"
 #include "member/operations/fitness_check.h"
@@ -211,8 +211,7 @@ Status Node::recover(datadir::DataDir& data) {
   list_components();
   if (Status status = driver_->start(data, applied, commits_.term(), *members); !status.ok()) return status;
 
-  const datadir::MemberDatabase database(environment_.files, config_.member_dir());
-  background_.health.set_db_file_status(database.settle(*engine_, datadir::export_mode(config_), data.is_imported));
+  background_.database->open(data.is_imported);
   return {};
 }
 
@@ -276,7 +275,8 @@ void Node::after_turn() {
 void Node::on_committed(Index index, Term term) {
   background_.on_committed();
   if (requests_.installing()) return installation_.on_commit_finished();
-  driver_->on_durable(index, term);
+  driver_->wake();  // Applying may have waited for the engine.
+  background_.database->on_committed(index, term);
   requests_.stopping() ? continue_shutdown() : commits_.schedule();
 }
 
@@ -295,7 +295,7 @@ void Node::continue_shutdown() {
   // The empty job waits for a step of the index keeper that may still be running.
   environment_.helper.submit([] {},
                              [this, done = std::exchange(on_stopped_, nullptr)] {
-                               environment_.engine_writer().submit([this] { background_.index->finish(); }, done);
+                               environment_.engine_writer().submit([this] { background_.finish(); }, done);
                              });
 }
 
@@ -354,6 +354,7 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
 }
 
 void Node::on_installed() {
+  background_.database->on_installed();
   if (publishing_ && !published_) {
     // Our proposal may be inside the snapshot, in which case its waiter would never be answered.
     publishing_ = false;

@@ -12,6 +12,8 @@
 #include "member/integrity/lineage_keeper.h"
 #include "member/integrity/self_repair.h"
 #include "member/leases.h"
+#include "member/maintenance/database_mirror.h"
+#include "member/maintenance/defragmenter.h"
 #include "member/maintenance/index_keeper.h"
 #include "member/metrics.h"
 #include "member/node.h"
@@ -28,6 +30,8 @@ namespace {
 constexpr size_t kCommitsPerPendingBatch = 4;  // so that applying goes on while a commit is written
 // A commit costs the disk several times as much as a small write to the WAL, so a lightly used member with peers makes few.
 constexpr auto kSmallCommitInterval = std::chrono::seconds(5);
+// In member/snap/db: the element of a leaf and the key, and a lease's value too.
+constexpr uint64_t kFileBytesPerRevision = 16 + 18, kFileBytesPerLease = 16 + 8 + 16;
 
 storage::BackendOptions backend_options(const cluster::Config& config) {
   storage::BackendOptions options;
@@ -37,6 +41,10 @@ storage::BackendOptions backend_options(const cluster::Config& config) {
     options.commit_interval = config.backend_batch_interval;
   } else {
     options.small_commit_interval = kSmallCommitInterval;
+  }
+  if (config.db_file_interval > base::Duration(0)) {  // The other half is for the file's own pause.
+    options.commit_interval = std::min(options.commit_interval, config.db_file_interval / 2);
+    options.small_commit_interval = std::min(options.small_commit_interval, config.db_file_interval / 2);
   }
   if (config.backend_batch_limit > 0) options.commit_changes_max = static_cast<uint64_t>(config.backend_batch_limit);
   return options;
@@ -124,18 +132,28 @@ EngineCommits::Parts Node::commit_parts() {
           .awaits_commit =
               [this] {
                 return background_.maintainer->awaits_commit() || background_.index->is_starting_over() ||
-                       (driver_ != nullptr && driver_->awaits_commit());
+                       background_.database->awaits_commit() || (driver_ != nullptr && driver_->awaits_commit());
               },
           .saved_index = [this] { return driver_->saved(); },
           .on_committed = std::bind_front(&Node::on_committed, this),
-          .on_written_ahead = [this] { on_written_ahead(); }};
+          .on_written_ahead = [this] { on_written_ahead(); },
+          .follow =
+              [this](const storage::Commit& commit) {
+                if (datadir::DatabaseKeeper* const keeper = background_.database->keeper()) keeper->follow(commit);
+              }};
 }
 
 SnapshotInstallation::Parts Node::installation_parts() {
+  const auto keeps = [this](uint64_t bytes) {
+    datadir::DatabaseKeeper* const keeper = background_.database->keeper();
+    return keeper != nullptr && keeper->make_way_for_snapshot(bytes);
+  };
   return {.backend = backend_,
           .engine = *engine_,
           .environment = environment_,
-          .write_bytes = cluster::plan_memory(config_).install_batch,
+          .options = {.write_bytes = cluster::plan_memory(config_).install_batch,
+                      .keeps = keeps,
+                      .kept_path = config_.paths().database()},
           .pause_tasks = [this](std::function<void()> on_paused) { background_.maintainer->hold(std::move(on_paused)); },
           .lease_ttl_min_s = [this] { return leases_->lessor().ttl_seconds_min(); },
           .begin_index_files = [this] { return background_.index->begin_replacement(); },
@@ -168,6 +186,25 @@ void Node::create_store() {
   store_->set_leases(leases_.get());
   background_.watchers = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget());
   store_->set_observers({&checksums_, background_.watchers.get()});
+  background_.database = std::make_unique<DatabaseMirror>(DatabaseMirror::Parts{
+      .config = config_,
+      .environment = environment_,
+      .consensus = requests_,
+      .engine = *engine_,
+      .commits = commits_,
+      .health = background_.health,
+      .row_bytes =
+          [this] {
+            return store_->row_bytes() + store_->versions() * kFileBytesPerRevision +
+                   leases_->lessor().size() * kFileBytesPerLease;
+          },
+      .is_compacting = [this] { return store_->finished_compact_revision() < store_->compact_revision(); },
+      .when_compacted = [this](DatabaseMirror::Done done) { background_.maintainer->when_compacted(std::move(done)); },
+      .has_diverged = [this] { return background_.divergence->has_diverged(); },
+      .is_defragmenting = [this] { return background_.defragmenter->is_running(); },
+      .is_snapshot_due = [this] { return driver_->awaits_commit(); },
+      .on_durable = [this](base::Index index, base::Term term) { driver_->on_durable(index, term); },
+  });
   background_.create_index();
 }
 

@@ -9,6 +9,7 @@
 #include "base/text/size_text.h"
 #include "base/verify.h"
 #include "cluster/paths.h"
+#include "datadir/database_follower.h"
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
 #include "datadir/markers.h"
@@ -22,8 +23,10 @@
 #include "mvcc/store.h"
 #include "offline/downgrade_snapshot.h"
 #include "storage/backend.h"
+#include "storage/bolt/appender.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/bolt/reader.h"
 #include "storage/bolt/seal.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_log.h"
@@ -45,41 +48,14 @@ constexpr uint64_t kSliceBytes = 64u << 20;
 constexpr uint64_t kMetasBytesMax = 128u << 10;  // two pages of the largest size that a system has
 constexpr std::string_view kStorageVersion = "storageVersion";
 
-// The rows of a database with another storage version, or none.
-class OtherVersion final : public Rows {
- public:
-  OtherVersion(std::unique_ptr<storage::bolt::Reader> rows, std::string version)
-      : rows_(std::move(rows)), version_(std::move(version)) {}
-
-  bool next() override {
-    if (on_version_) {  // it sorts before the current row of rows_
-      on_version_ = false;
-      return more_;
-    }
-    for (more_ = rows_->next(); more_ && is_version(); more_ = rows_->next()) {
-    }
-    on_version_ = !written_ && !version_.empty() && (!more_ || is_behind());
-    written_ |= on_version_;
-    return on_version_ || more_;
-  }
-  std::string_view bucket() const override { return on_version_ ? storage::bucket_name(Bucket::kMeta) : rows_->bucket(); }
-  std::string_view key() const override { return on_version_ ? kStorageVersion : rows_->key(); }
-  std::string_view value() const override { return on_version_ ? std::string_view(version_) : rows_->value(); }
-  const Status& status() const override { return rows_->status(); }
-
- private:
-  bool is_version() const { return rows_->bucket() == storage::bucket_name(Bucket::kMeta) && rows_->key() == kStorageVersion; }
-  bool is_behind() const {
-    const std::string_view meta = storage::bucket_name(Bucket::kMeta);
-    return rows_->bucket() > meta || (rows_->bucket() == meta && rows_->key() > kStorageVersion);
-  }
-
-  const std::unique_ptr<storage::bolt::Reader> rows_;
-  const std::string version_;
-  bool more_ = false, on_version_ = false, written_ = false;
-};
-
-std::unique_ptr<Rows> unchanged(std::unique_ptr<storage::bolt::Reader> rows) { return rows; }
+// A database of Go etcd gets no seal, which would make it ours.
+Result<std::unique_ptr<storage::bolt::Appender>> continue_database(io::Disk& disk, const std::string& path, bool seals) {
+  Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kReadWrite);
+  if (!file.ok()) return file.status();
+  const Result<storage::bolt::Meta> meta =
+      seals ? storage::bolt::meta_with_checksum(disk, path) : storage::bolt::read_meta(**file);
+  return meta.ok() ? storage::bolt::Appender::open(std::move(*file), *meta) : meta.status();
+}
 
 Status unfinished_installation() {
   return Status(Code::kFailedPrecondition,
@@ -210,7 +186,7 @@ Result<int64_t> StoppedMember::revision() const {
   return std::max(has_write ? main_of(row->key().substr(1)) : 0, main_of(compacted->value_or("")));
 }
 
-Status StoppedMember::set_storage_version(const std::string& version, const datadir::Progress& progress) {
+Status StoppedMember::set_storage_version(const std::string& version) {
   if (engine_ != nullptr) {
     storage::WriteBatch batch;
     const std::string row = storage::row_key(Bucket::kMeta, kStorageVersion);
@@ -221,17 +197,20 @@ Status StoppedMember::set_storage_version(const std::string& version, const data
     }
     return engine_->write(batch, /*sync=*/true);
   }
-  const auto with_version = [&version](std::unique_ptr<storage::bolt::Reader> rows) {
-    return std::make_unique<OtherVersion>(std::move(rows), version);
-  };
-  return rewrite_database(with_version, progress);
+  const Result<bool> is_export = storage::bolt::is_sealed(disk_, database_path());
+  if (!is_export.ok()) return is_export.status();
+  const auto appender = continue_database(disk_, database_path(), *is_export);
+  if (!appender.ok()) return appender.status();
+  (*appender)->set(storage::bucket_name(Bucket::kMeta), kStorageVersion,
+                   version.empty() ? std::nullopt : std::optional<std::string_view>(version));
+  return (*appender)->commit().status();
 }
 
 Status StoppedMember::defragment(const datadir::Progress& progress) {
   const std::string path = engine_ != nullptr ? cluster::Paths::in(data_dir_).store() : database_path();
   const uint64_t before = store_bytes();
   base::log::info("defragmenting", {{"path", path}, {"current-db-size-bytes", before}});
-  Status done = engine_ != nullptr ? rewrite_store(progress) : rewrite_database(unchanged, progress);
+  Status done = engine_ != nullptr ? rewrite_store(progress) : rewrite_database(progress);
   if (done.ok() && engine_ != nullptr) done = erase_copies();
   if (!done.ok()) return done;
   const uint64_t after = store_bytes();
@@ -295,7 +274,7 @@ Status StoppedMember::erase_copies() {
     const datadir::MemberDatabase database = member_database();
     const bool had_database = disk_.stat(database.path()).ok();
     (void)database.settle(*engine_, datadir::ExportMode::kAutomatic);
-    if (had_database) done = save(database.replacement(), nullptr);
+    if (had_database) done = write_new_database(nullptr);
   }
   if (done.ok() && is_trusted) done = datadir::remove_copies(disk_, datadir::find_own_copies(config, disk_));
   for (const datadir::OldData& kept : datadir::find_old_data(config, disk_)) {
@@ -308,10 +287,10 @@ Status StoppedMember::erase_copies() {
 
 Status StoppedMember::save_snapshot(const std::string& path, const datadir::Progress& progress) {
   const datadir::DatabaseFile file{path, path + ".part"};
-  return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
+  return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(file, progress);
 }
 
-Status StoppedMember::leave_database(const datadir::Progress& progress, const datadir::WriteCheck& check, bool is_settled) {
+Status StoppedMember::leave_database(const datadir::Progress& progress, bool is_settled) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
@@ -322,10 +301,16 @@ Status StoppedMember::leave_database(const datadir::Progress& progress, const da
       return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }
+    if (Status whole = check_installation(); !whole.ok()) return whole;
     if (!is_settled) (void)member_database().settle(*engine_, datadir::ExportMode::kAutomatic);
-    datadir::DatabaseFile file = member_database().replacement();
-    file.check = check;
-    if (Status saved = save(file, progress); !saved.ok()) return saved;
+    // Go etcd does not check the seal. A stop has no time for that.
+    const bool is_sound = is_settled || storage::bolt::check_seal(disk_, database_path()).ok();
+    const auto continue_file = [this] {
+      const auto file = datadir::DatabaseFollower::open(disk_, database_path(), *engine_);
+      const Status fits = file.ok() ? (*file)->check_can_catch_up() : file.status();
+      return fits.ok() && (*file)->catch_up().ok();
+    };
+    if (Status saved = is_sound && continue_file() ? Status() : write_new_database(progress); !saved.ok()) return saved;
     if (Status taken = snapshot_after_downgrade(disk_, *engine_, wal_dir_, snap_dir); !taken.ok()) return taken;
     member_database().mark_as_final();
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
@@ -333,10 +318,18 @@ Status StoppedMember::leave_database(const datadir::Progress& progress, const da
   return {};
 }
 
-Status StoppedMember::save(const datadir::DatabaseFile& file, const datadir::Progress& progress) {
+Status StoppedMember::check_installation() const {
   const Result<std::optional<std::string>> installing = meta(datadir::kInstallingRow);
-  if (!installing.ok()) return installing.status();
-  if (installing->has_value()) return unfinished_installation();
+  return installing.ok() && installing->has_value() ? unfinished_installation() : installing.status();
+}
+
+Status StoppedMember::write_new_database(const datadir::Progress& progress) {
+  if (Status whole = check_installation(); !whole.ok()) return whole;
+  return datadir::write_database_of(disk_, member_database(), *engine_, progress);
+}
+
+Status StoppedMember::save(const datadir::DatabaseFile& file, const datadir::Progress& progress) {
+  if (Status whole = check_installation(); !whole.ok()) return whole;
   const Result<std::shared_ptr<storage::Engine>> all = rows();
   if (!all.ok()) return all.status();
   const storage::View view({}, **all, (*all)->snapshot());
@@ -370,26 +363,29 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() cons
 
 // A Go server that waits for the lock has the old file open. It would continue with an unlinked file and lose its writes.
 // Zeroing the old file's meta pages makes it fail, and its next start opens the new file.
-Status StoppedMember::rewrite_database(const Change& change, const datadir::Progress& progress) {
-  datadir::DatabaseFile file = member_database().replacement();
+Status StoppedMember::rewrite_database(const datadir::Progress& progress) {
+  const datadir::DatabaseFile file{database_path(), member_database().unfinished_path(),
+                                   datadir::DatabaseFile::Checksum::kNone};
   const Result<bool> is_export = storage::bolt::is_sealed(disk_, file.path);
-  if (!is_export.ok()) return is_export.status();
-  if (!*is_export) file.checksum = datadir::DatabaseFile::Checksum::kNone;
-  Status done = storage::bolt::check_seal(disk_, file.path);
-  if (done.ok()) done = copy_database(change, file, progress);
+  Status done = is_export.ok() ? storage::bolt::check_seal(disk_, file.path) : is_export.status();
+  if (done.ok()) done = copy_database(file, progress);
+  if (done.ok() && *is_export) {
+    const auto appender = continue_database(disk_, file.path, /*seals=*/true);
+    done = appender.ok() ? (*appender)->commit().status() : appender.status();
+  }
   if (!done.ok() || io::count_names(*database_lock_) > 0) return done;
   const Result<uint64_t> size = database_lock_->size();
   return size.ok() ? database_lock_->write_at(0, std::string(std::min(*size, kMetasBytesMax), '\0')) : size.status();
 }
 
-Status StoppedMember::copy_database(const Change& change, const datadir::DatabaseFile& file,
+Status StoppedMember::copy_database(const datadir::DatabaseFile& file,
                                     const datadir::Progress& progress) {
   Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::Reader::open(disk_, database_path());
   if (!reader.ok()) return reader.status();
   storage::bolt::Writer writer((*reader)->buckets(), [&]() -> std::unique_ptr<Rows> {
     Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(disk_, database_path());
     if (!rows.ok()) return std::make_unique<storage::bolt::NoRows>(rows.status());
-    return change(std::move(*rows));
+    return std::move(*rows);
   });
   return datadir::write_database(disk_, writer, file, store_bytes(), progress);
 }

@@ -1,5 +1,5 @@
 // The store of a stopped member, for tools: ours (member/store), or the database of a Go etcd (member/snap/db), which is
-// changed by writing a new file and renaming it. No server can open the store meanwhile. Blocking; constant memory.
+// appended to, or replaced by a new file. No server can open the store meanwhile. Blocking; constant memory.
 //
 // After a crash the store lacks the last writes. Tools that read a member use backup/restore/read_member.h, which adds them.
 #pragma once
@@ -17,7 +17,6 @@
 #include "datadir/progress.h"
 #include "io/disk.h"
 #include "mvcc/hash_cache.h"
-#include "storage/bolt/reader.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/raft_state.h"
 
@@ -46,18 +45,17 @@ class StoppedMember {
   // HashKV; `revision` 0: the newest. Memory: the index of the keys. Errors: etcd's for a future or compacted revision.
   base::Result<mvcc::KeyHash> hash(int64_t revision) const;
   // Empty: removes the row.
-  base::Status set_storage_version(const std::string& version, const datadir::Progress& progress = nullptr);
+  base::Status set_storage_version(const std::string& version);
   // Rewrites everything, so that only the log holds what was erased. Old data that may be needed (repair/old_data.h) stays, and
   // is logged.
   base::Status defragment(const datadir::Progress& progress = nullptr);
   // Atomically writes a snapshot file like that of a running member: all rows as a database, followed by a digest. It holds
   // only the applied entries. kFailedPrecondition: a snapshot installation is unfinished.
   base::Status save_snapshot(const std::string& path, const datadir::Progress& progress = nullptr);
-  // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
-  // Writes nothing if the store already is such a database. A file of another history is set aside. Errors as above, and those
-  // of `check`.
-  base::Status leave_database(const datadir::Progress& progress = nullptr, const datadir::WriteCheck& check = nullptr,
-                              bool is_settled = false);  // MemberDatabase::settle() has run on this store
+  // Brings member/snap/db up to date with our store, so that Go etcd can start in the same directory, and we again after it
+  // (found_store.h). Writes nothing if the store already is such a database. A file of another history is set aside. Errors as
+  // above. `is_settled`: MemberDatabase::settle() has run on this store.
+  base::Status leave_database(const datadir::Progress& progress = nullptr, bool is_settled = false);
   // The entries that the store has not applied, committed or not. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
   base::Result<std::vector<storage::WalEntry>> entries_not_applied() const;
@@ -77,13 +75,14 @@ class StoppedMember {
   datadir::MemberDatabase member_database() const { return {disk_, cluster::Paths::in(data_dir_).member}; }
   std::string database_path() const { return member_database().path(); }
 
-  using Change = std::function<std::unique_ptr<storage::bolt::Rows>(std::unique_ptr<storage::bolt::Reader>)>;
+  base::Status check_installation() const;
   base::Status save(const datadir::DatabaseFile& file, const datadir::Progress& progress);
+  base::Status write_new_database(const datadir::Progress& progress);
   base::Status rewrite_store(const datadir::Progress& progress);
   base::Status erase_copies();
   // Call it at most once: the lock stays on the old file.
-  base::Status rewrite_database(const Change& change, const datadir::Progress& progress);
-  base::Status copy_database(const Change& change, const datadir::DatabaseFile& file, const datadir::Progress& progress);
+  base::Status rewrite_database(const datadir::Progress& progress);
+  base::Status copy_database(const datadir::DatabaseFile& file, const datadir::Progress& progress);
 
   io::Disk& disk_;
   const std::string data_dir_, wal_dir_;

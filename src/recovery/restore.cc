@@ -11,7 +11,7 @@
 #include "cluster/paths.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
-#include "datadir/database_file.h"
+#include "datadir/database_follower.h"
 #include "datadir/lineage.h"
 #include "datadir/member_database.h"
 #include "datadir/repair/set_aside.h"
@@ -135,7 +135,6 @@ class RestoredRows final : public storage::bolt::Rows {
           status_ = Status(Code::kDataLoss, "cannot parse revision key of " + std::to_string(rows_.key().size()) + " bytes");
           return false;
         }
-        totals_ = {totals_.rows + 1, totals_.value_bytes + rows_.value().size()};
         latest_revision_ = static_cast<int64_t>(base::load_be64(rows_.key().data()));
       }
       if (rows_.bucket() == bucket_name(Bucket::kMeta) && rows_.key() == "term" && rows_.value().size() == sizeof(uint64_t)) {
@@ -153,7 +152,6 @@ class RestoredRows final : public storage::bolt::Rows {
   std::string_view value() const override { return rows_.value(); }
   const Status& status() const override { return status_; }
   int64_t latest_revision() const { return latest_revision_; }
-  const storage::bolt::KeyTotals& totals() const { return totals_; }
   Term term() const { return term_; }  // the cluster's, when the snapshot was taken; known when all rows are read
 
  private:
@@ -162,7 +160,6 @@ class RestoredRows final : public storage::bolt::Rows {
   const datadir::Progress& progress_;
   uint64_t bytes_ = 0;
   int64_t latest_revision_ = 0;
-  storage::bolt::KeyTotals totals_{.rows = 1};  // with the row that raises the revision
   Term term_;
   Status status_;
 };
@@ -223,7 +220,7 @@ Result<NewCluster> plan_cluster(const RestoreOptions& options) {
 struct OldCluster {
   int64_t latest_revision = 0;
   Term term;
-  std::optional<storage::bolt::KeyTotals> totals{};
+  std::shared_ptr<const storage::bolt::Reader> database{};  // that was imported; null: a store was moved into place
 };
 
 // All rows of a snapshot file but those of its members, into an empty store.
@@ -234,7 +231,7 @@ Result<OldCluster> import_snapshot(const RestoreOptions& options, io::Disk& disk
   Result<uint64_t> size = (*file)->size();
   if (!size.ok()) return size.status();
   if (Status sealed = storage::bolt::check_seal(disk, options.snapshot_path); !sealed.ok()) return sealed;
-  Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::Reader::open(std::move(*file));
+  auto reader = storage::bolt::Reader::open(std::move(*file), storage::bolt::Reader::Checksum::kSum);
   if (!reader.ok()) return reader.status();
   RestoredRows rows(**reader, *size, progress);
   Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, engine);
@@ -242,7 +239,7 @@ Result<OldCluster> import_snapshot(const RestoreOptions& options, io::Disk& disk
   if (imported->skipped > 0) {
     base::log::warn("skipped the rows of unknown buckets", {{"rows", imported->skipped}});
   }
-  return OldCluster{rows.latest_revision(), rows.term(), rows.totals()};
+  return OldCluster{rows.latest_revision(), rows.term(), std::move(*reader)};
 }
 
 // For a store that was moved into place: erases its membership rows.
@@ -259,22 +256,34 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
   return OldCluster{options.store_revision, known ? Term(base::load_be64((*term)->data())) : Term()};
 }
 
+// The store differs from the snapshot in a few rows, which are appended to a copy.
+Status continue_copy(io::Disk& disk, const storage::bolt::Reader& snapshot, const datadir::MemberDatabase& database,
+                     const storage::Engine& store, const datadir::Progress& progress) {
+  const std::string path = database.unfinished_path();
+  const Result<std::unique_ptr<io::File>> copy = disk.open(path, io::OpenMode::kTruncate);
+  Status done = copy.ok() ? snapshot.copy_to(**copy) : copy.status();
+  if (progress) progress(1, 2);  // The sync takes about as long.
+  const auto file = done.ok() ? datadir::DatabaseFollower::open(disk, path, store) : done;
+  done = file.ok() ? (*file)->catch_up() : file.status();
+  if (done.ok()) done = (*file)->rename(database.path());
+  if (!done.ok()) (void)disk.unlink(path);
+  return done;
+}
+
 // Only Go etcd needs the database, so it must not take the room that the restore or the first start needs.
 Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const OldCluster& old,
                               const datadir::Progress& progress) {
   const Result<std::unique_ptr<storage::LevelDbEngine>> opened =
       storage::LevelDbEngine::open(disk, cluster::Paths{member_dir}.store());
   if (!opened.ok()) return opened.status();
-  storage::Engine& engine = **opened;
-  const storage::View view({}, engine, engine.snapshot());
-  storage::bolt::Writer writer(view, old.totals);
-  const auto file = datadir::MemberDatabase(disk, member_dir).replacement();
-  const Status written = datadir::write_database(disk, writer, file, engine.size_bytes(), progress);
+  const datadir::MemberDatabase file(disk, member_dir);
+  const Status written = old.database != nullptr ? continue_copy(disk, *old.database, file, **opened, progress)
+                                                 : datadir::write_database_of(disk, file, **opened, progress);
   if (!written.ok() && written.code() != Code::kResourceExhausted) return written;
   if (written.ok()) {
     const Result<uint64_t> free_bytes = disk.free_bytes(member_dir);
     if (!free_bytes.ok() || *free_bytes >= storage::kWalSegmentBytes) return {};
-    if (Status removed = disk.unlink(file.path); !removed.ok()) return removed;
+    if (Status removed = disk.unlink(file.path()); !removed.ok()) return removed;
   }
   base::log::warn("the disk has no room for member/snap/db, so Go etcd cannot start on the restored data");
   return {};
@@ -431,7 +440,7 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const dat
                            {"initial-memory-map-size", options.initial_memory_map_bytes}});
   };
   tell("restoring snapshot");
-  const uint64_t import_percent = !options.store_dir.empty() ? 0 : options.leaves_database ? 50 : 100;
+  const uint64_t import_percent = !options.store_dir.empty() ? 0 : options.leaves_database ? 80 : 100;
   const datadir::Progress importing = phase_of(progress, 0, import_percent),
                           exporting = phase_of(progress, import_percent, 100);
   Unfinished unfinished(disk, options.exchange);

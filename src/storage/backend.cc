@@ -162,6 +162,12 @@ bool is_revision_or_lease(std::string_view key) {
   return key.starts_with(static_cast<char>(Bucket::kKey)) || key.starts_with(static_cast<char>(Bucket::kLease));
 }
 
+// Every commit replaces these rows.
+bool is_applied_position(std::string_view key) {
+  return key == kLastRequestKey || (key.starts_with(static_cast<char>(Bucket::kMeta)) &&
+                                    (key.substr(1) == "consistent_index" || key.substr(1) == "term"));
+}
+
 bool take(const Row& row, std::string* value) {
   if (row.erased()) return false;
   value->assign(row.value());
@@ -194,6 +200,8 @@ std::unique_ptr<EngineIterator> View::iterate_outlines() const {
 
 size_t Commit::bytes() const { return rows_->bytes(); }
 
+const Changes& Commit::rows() const { return *rows_; }
+
 Backend::Backend(Engine& engine, const BackendOptions& options)
     : engine_(engine), options_(options), batch_(std::make_unique<pending::Batch>()) {
   VERIFY(options_.commit_changes_max > 0 && options_.pending_bytes_max >= options_.commit_bytes_max);
@@ -208,7 +216,10 @@ void Backend::put_shared(std::string_view key, const pending::SharedValue& value
 void Backend::put_row(std::string_view key, std::string_view value, const pending::SharedValue& owner) {
   FAILPOINT(beforeBucketPut);
   batch_->put(key, value, false, owner);
-  may_wait_ = may_wait_ && is_revision_or_lease(key);
+  if (!is_revision_or_lease(key)) {
+    may_wait_ = false;
+    drops_rows_ = drops_rows_ || !is_applied_position(key);
+  }
   ++changes_;
   row_bytes_ += kRowOverheadBytes + key.size() + value.size();
 }
@@ -218,6 +229,7 @@ void Backend::erase(std::string_view key) {
   may_wait_ = may_wait_ && key.starts_with(static_cast<char>(Bucket::kLease));  // A compaction's erasures free space.
   ++changes_;
   ++erased_;
+  drops_rows_ = true;
   row_bytes_ += kRowOverheadBytes + key.size();
 }
 
@@ -297,6 +309,7 @@ std::shared_ptr<Commit> Backend::begin_commit(uint64_t tag) {
   std::shared_ptr<const Rows> rows = take_rows();
   if (rows == nullptr) return nullptr;
   running_ = std::make_shared<Commit>(tag, std::move(rows));
+  running_->drops_rows_ = std::exchange(drops_rows_, false);
   {
     const std::lock_guard hold(seal_mutex_);
     running_->seal_ = seal_;
@@ -385,6 +398,7 @@ bool Backend::is_sealed() const {
 void Backend::finish_commit(std::shared_ptr<Commit> commit, const Status& done) {
   VERIFY(commit != nullptr && commit == running_);
   if (done.ok()) {
+    drops_ += commit->drops_rows_ ? 1 : 0;
     running_.reset();
     running_row_bytes_ = 0;
   } else {
@@ -408,6 +422,7 @@ void Backend::freeze() {
 void Backend::thaw() {
   VERIFY(frozen_ != nullptr);
   frozen_.reset();
+  ++drops_;
   keep_seal({});
   batch_ = std::make_unique<pending::Batch>();
   sealed_.clear();

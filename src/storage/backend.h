@@ -72,6 +72,11 @@ class Commit {
   // What begin_commit was given: the applied index that is durable once this commit is finished.
   uint64_t tag() const { return tag_; }
   size_t bytes() const;
+  const Changes& rows() const;
+  // Whether it holds only the first revisions of an entry (Backend::begin_ahead).
+  bool is_ahead() const { return is_ahead_; }
+  // Whether it erases a row, or may replace one that an operator would want gone, such as the hash of a password.
+  bool drops_rows() const { return drops_rows_; }
 
   Commit(uint64_t tag, std::shared_ptr<const pending::Rows> rows, bool is_ahead = false)
       : tag_(tag), is_ahead_(is_ahead), rows_(std::move(rows)) {}
@@ -80,6 +85,7 @@ class Commit {
   friend class Backend;
   const uint64_t tag_;
   const bool is_ahead_;
+  bool drops_rows_ = false;
   const std::shared_ptr<const pending::Rows> rows_;
   std::shared_ptr<const std::string> seal_;  // null: none was ever kept
 };
@@ -146,6 +152,8 @@ class Backend {
   size_t room_bytes() const { return must_wait() ? 0 : options_.pending_bytes_max - pending_bytes(); }
   uint64_t pending_changes() const { return changes_; }
   uint64_t pending_erasures() const { return erased_; }
+  // Changes with each finished commit that drops rows, and with thaw().
+  uint64_t drops() const { return drops_; }
 
   Engine& engine() { return engine_; }
   const Engine& engine() const { return engine_; }
@@ -172,6 +180,8 @@ class Backend {
   std::optional<base::Instant> waiting_since_;
   bool may_wait_ = true;  // see BackendOptions::small_commit_bytes
   bool failed_ = false;
+  bool drops_rows_ = false;  // of what is pending
+  uint64_t drops_ = 0;
   bool stays_whole_ = false;  // nothing may go ahead of the next commit
   mutable std::mutex seal_mutex_;  // guards the next two
   std::shared_ptr<const std::string> seal_;

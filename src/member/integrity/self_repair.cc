@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "base/read_time.h"
 #include "datadir/data_dir.h"
-#include "datadir/member_database.h"
 #include "datadir/repair/store_from_log.h"
 #include "io/page_cache.h"
 #include "member/integrity/peer_hash.h"
@@ -132,7 +131,6 @@ void SelfRepair::on_diverged(base::Index index) {
   const bool has_etcd_checks =
       config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
   restart_not_before_ = clock_.now() + (has_etcd_checks ? kCorruptAlarmRestartDelay : kDivergedRestartDelay);
-  datadir::MemberDatabase(environment_.files, config_.member_dir()).withdraw();
   divergence_.set(datadir::divergence_cause(index));
 }
 

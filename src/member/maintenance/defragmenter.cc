@@ -37,8 +37,15 @@ void Defragmenter::start() {
   served_ = std::exchange(waiting_, {});
   environment_.metrics.defrag_inflight.set(1);
   parts_.when_compacted([this](const Status& compacted) {
-    compacted_ = compacted;
-    if (!stopped_) begin();
+    if (stopped_) return;
+    erased_ = compacted;
+    drops_ = parts_.drops();
+    began_ = environment_.loop.clock().now();
+    if (served_.empty()) return begin();
+    parts_.erase_from_database([this](const Status& erased) {
+      if (erased_.ok()) erased_ = erased;
+      if (!stopped_) begin();
+    });
   });
 }
 
@@ -74,7 +81,6 @@ void Defragmenter::run_at_start() {
 void Defragmenter::begin() {
   if (const std::optional<std::string> text = FAILPOINT_TEXT(defragOpenFileError))
     return fail(Status(base::Code::kUnknown, *text));
-  began_ = environment_.loop.clock().now();
   size_before_ = parts_.size_bytes();
   in_use_before_ = parts_.in_use_bytes();
   base::log::info("defragmenting", {{"path", path_of(config_)},
@@ -87,7 +93,8 @@ void Defragmenter::begin() {
   // Flush the memtable first, because range sizes count only rows in tables.
   environment_.engine_writer().submit(
       [this, is_requested = !served_.empty()] {
-        more_ = true;
+        more_ = !is_requested || has_dropped_rows();
+        if (!more_) return;
         if (is_requested) engine_.mark_value_garbage();
         compact({});
       },
@@ -132,6 +139,7 @@ void Defragmenter::on_slice() {
     return fail(error);
   }
   if (!more_ && served_.empty()) return finish();
+  if (!more_ && !has_dropped_rows()) return erase_copies();
   if (!more_) return remove_old_files(environment_.loop.clock().now() + kOldReadersPatience, [this] { erase_copies(); });
   environment_.loop.after(kDefragmentPause, [this] { next(); });
 }
@@ -160,7 +168,11 @@ void Defragmenter::remove_old_files(base::Instant patience_until, std::function<
           return;
         }
         if (outcome->is_read) {
-          if (is_due) base::log::warn("a long read keeps files with compacted values; they are deleted when it ends");
+          if (is_due) {
+            erased_ =
+                Status(base::Code::kAborted, "a long read keeps files with compacted values; they are deleted when it ends");
+            base::log::warn(erased_.text());
+          }
           environment_.loop.cancel(readers_timer_);
           readers_timer_ = environment_.loop.after(kLatePause, [this] { remove_old_files({}, nullptr); });
         }
@@ -169,12 +181,18 @@ void Defragmenter::remove_old_files(base::Instant patience_until, std::function<
 }
 
 void Defragmenter::erase_copies() {
-  parts_.erase_copies([this] {
+  const auto erase_copies = [this] {
     if (stopped_) return;
-    renew_database_([this] {
+    parts_.erase_copies([this] {
+      if (erased_.ok() && parts_.has_damage()) {
+        erased_ = Status(base::Code::kDataLoss,
+                         "the store is damaged, so files with compacted values may remain; run `etcdctl doctor`");
+      }
+      if (erased_.ok()) erased_drops_ = drops_;
       if (!stopped_) finish();
     });
-  });
+  };
+  has_dropped_rows() ? parts_.erase_from_index(erase_copies) : erase_copies();
 }
 
 void Defragmenter::finish() {
@@ -193,7 +211,7 @@ void Defragmenter::finish() {
                    {"current-db-size-in-use-bytes", in_use},
                    {"current-db-size-in-use", base::size_text(in_use)},
                    base::log::Field::duration("took", took.count())});
-  notify_waiters(compacted_);
+  notify_waiters(erased_);
 }
 
 void Defragmenter::fail(const Status& error) {

@@ -2,14 +2,17 @@
 // at most one range (kDefragmentSliceBytes), and requests do not wait for commits. Log lines and metrics are etcd's.
 //
 // A requested one also leaves no compacted value in any file outside the WAL, however little space that frees:
-//   1. it rewrites all tables, and each value file that has a dead record
-//   2. it deletes the old files; those that a long read still needs go when that ends
-//   3. it has the saved index, the member's old copies and member/snap/db erased or renewed
+//   1. it has member/snap/db rewritten
+//   2. it rewrites all tables, and each value file that has a dead record
+//   3. it deletes the old files; those that a long read still needs go when that ends, and the request fails
+//   4. it has the saved index and the member's old copies erased
+// It rewrites nothing if nothing was dropped since the last one.
 // Owner: core loop. Source: etcd storage/backend defrag, v3rpc/maintenance.go.
 #pragma once
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "base/clock.h"
@@ -46,7 +49,10 @@ class Defragmenter {
     std::function<uint64_t()> in_use_bytes;  // likewise
     // Calls its argument once all compactions applied so far are durable.
     std::function<void(Done)> when_compacted;
-    // Step 3, without member/snap/db.
+    std::function<uint64_t()> drops = [] { return uint64_t{0}; };  // see storage::Backend
+    std::function<bool()> has_damage = [] { return false; };       // a value file with a damaged value cannot be rewritten
+    std::function<void(Done)> erase_from_database = [](const Done& done) { done({}); };
+    Step erase_from_index = [](const std::function<void()>& done) { done(); };
     Step erase_copies = [](const std::function<void()>& done) { done(); };
   };
 
@@ -58,8 +64,7 @@ class Defragmenter {
   // Starts a defragmentation, after the running one, which may have passed rows that were compacted since. It first waits for
   // pending compactions. Errors: too many requests, server stopped, no disk space, and those of a compaction.
   void run(Done done);
-  // For a member that keeps member/snap/db.
-  void set_renew_database(Step renew) { renew_database_ = std::move(renew); }
+  bool is_running() const { return running_; }
   // Starts one if more than half of the store is dead space, which LevelDB reclaims only when it happens to rewrite those
   // files. On a short disk, much less is enough. Call it after a compaction.
   void run_if_worthwhile(bool is_disk_short);
@@ -77,6 +82,7 @@ class Defragmenter {
   void on_slice();
   void remove_old_files(base::Instant patience_until, std::function<void()> done);
   void erase_copies();
+  bool has_dropped_rows() const { return erased_drops_ != drops_; }
   void finish();
   void fail(const base::Status& error);  // the engine's contents are unchanged
   void notify_waiters(const base::Status& status);
@@ -85,10 +91,11 @@ class Defragmenter {
   const Environment& environment_ = parts_.environment;
   const cluster::Config& config_ = parts_.config;
   storage::Engine& engine_ = parts_.engine;
-  Step renew_database_ = [](const std::function<void()>& done) { done(); };
-  std::vector<Done> served_;   // by the running one; none if that is automatic
-  std::vector<Done> waiting_;  // for the next one
-  base::Status compacted_;     // the result of the compactions before the running one
+  std::vector<Done> served_;              // by the running one; none if that is automatic
+  std::vector<Done> waiting_;             // for the next one
+  base::Status erased_;                   // why the running one leaves a compacted value
+  uint64_t drops_ = 0;                    // when it began
+  std::optional<uint64_t> erased_drops_;  // of the last one that has left none
   base::TimerId readers_timer_ = base::kNoTimer;
   std::unique_ptr<storage::Slices> slices_;  // not null while ranges are being rewritten
   base::Instant began_{};

@@ -47,6 +47,7 @@ storage::bolt::KeyTotals key_totals(const mvcc::Store& store, const mvcc::Compac
 struct Maintainer::Work {
   std::unique_ptr<mvcc::Task> task;              // null: a compaction, fetched from the store when its turn comes
   mvcc::CompactionTask* compaction = nullptr;    // the same, if it is one
+  base::Index index;                             // of a compaction's entry
   std::function<void(const Status&)> done;       // of hashes
   base::metrics::Histogram* duration = nullptr;  // of hashes
   base::Instant began{};
@@ -68,6 +69,7 @@ void Maintainer::start() {
 }
 
 void Maintainer::on_compaction() {
+  compaction_index_ = commits_.index();
   queue_.push_back(std::make_unique<Work>());
   next();
 }
@@ -188,6 +190,7 @@ void Maintainer::next() {
       }
       std::unique_ptr<mvcc::CompactionTask> compaction = store_.next_compaction();
       running_->compaction = compaction.get();
+      running_->index = compaction_index_;
       running_->task = std::move(compaction);
     }
     if (running_->task != nullptr) break;
@@ -250,7 +253,8 @@ void Maintainer::report(Work& work) {
 void Maintainer::step() {
   if (stopped_ || holding_) return;
   if (running_->compaction != nullptr &&
-      (!store_.may_step_compaction(running_->compaction->revision()) || is_ahead_of_commits(store_.backend()))) {
+      (!store_.may_step_compaction(running_->compaction->revision()) || is_ahead_of_commits(store_.backend()) ||
+       (!parts_.may_erase(running_->index) && !running_->compaction->trims_index()))) {
     environment_.loop.after(kRetryDelay, [this, at = generation_] {
       if (at == generation_) step();
     });

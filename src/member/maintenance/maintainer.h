@@ -68,6 +68,8 @@ class Maintainer {
     std::function<void()> on_compacted;
     std::function<uint64_t()> db_size_bytes;
     std::function<uint64_t()> db_size_in_use_bytes;
+    // Whether the compaction in that entry may erase rows now. If not, it asks again.
+    std::function<bool(base::Index)> may_erase = [](base::Index) { return true; };
   };
 
   explicit Maintainer(Parts parts);
@@ -142,6 +144,7 @@ class Maintainer {
   // An export has found more rows than the index counts, so later ones measure the store.
   const std::shared_ptr<std::atomic<bool>> totals_were_low_ = std::make_shared<std::atomic<bool>>(false);
   Pacer pacer_;
+  base::Index compaction_index_;  // the entry of the newest compaction, or a later one
   bool reading_ = false;  // the helper thread has running_'s task
   bool stopped_ = false;
   bool holding_ = false;

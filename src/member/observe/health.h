@@ -35,7 +35,7 @@ class Health {
   const base::Status& failure() const { return failure_; }
   void end_on_failure(const std::shared_ptr<rpc::ServerStream>& stream);
 
-  // The result of the last export to member/snap/db. The member serves in either case.
+  // Why there is no member/snap/db, or ok. The member serves in either case.
   const base::Status& db_file_status() const { return db_file_status_; }
   void set_db_file_status(base::Status status) { db_file_status_ = std::move(status); }
 

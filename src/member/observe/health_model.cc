@@ -599,8 +599,9 @@ class Assessment {
   void check_backup() {
     for (const MemberState& state : members_) {
       if (!state.db_file_error().empty()) {
-        add("backup_failing", name_of(state), "member/snap/db is out of date: " + state.db_file_error(),
-            "check that the data directory is writable and has room for another copy of the store");
+        add("backup_failing", name_of(state),
+            "member/snap/db is missing or unusable, so Go etcd cannot start here: " + state.db_file_error(),
+            "check that the data directory is writable and has room for another copy of the store; the file then comes back");
       }
       const browsepb::BackupState& backup = state.backup();
       const std::string advice =

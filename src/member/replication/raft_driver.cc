@@ -472,7 +472,6 @@ void RaftDriver::on_batch_saved() {
 void RaftDriver::on_durable(Index index, Term term) {
   snapshots_->set_durable(index, term);
   snapshots_->take_if_due();
-  wake();  // Applying may have waited for the engine.
 }
 
 void RaftDriver::on_snapshot_taken(storage::WalSnapshot record) {

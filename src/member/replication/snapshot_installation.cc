@@ -4,7 +4,6 @@
 
 #include "base/log.h"
 #include "base/verify.h"
-#include "datadir/snapshot_installer.h"
 #include "member/metrics.h"
 #include "storage/backend.h"
 
@@ -69,9 +68,8 @@ void SnapshotInstallation::start(Index index, base::Term term, std::string path,
 void SnapshotInstallation::start_if_idle() {
   if (!job_->tasks_paused || parts_.backend.commit_running() || job_->installer != nullptr) return;
   parts_.backend.freeze();
-  const datadir::InstallOptions options{.write_bytes = parts_.write_bytes};
-  job_->installer =
-      std::make_unique<datadir::SnapshotInstaller>(parts_.engine, parts_.environment.files, job_->path, job_->index, options);
+  job_->installer = std::make_unique<datadir::SnapshotInstaller>(parts_.engine, parts_.environment.files, job_->path,
+                                                                 job_->index, parts_.options);
   write_rows();
 }
 

@@ -11,7 +11,7 @@
 // it loads them.
 //
 // Invariant: from step 2 to step 5 the engine mixes old and new rows, so nothing else writes to it and readers see only the
-// frozen view. Afterwards the store is at the snapshot's index. The database file is removed last, so that a restart
+// frozen view. Afterwards the store is at the snapshot's index. The database file is removed or renamed last, so that a restart
 // can repeat the install. Any error is fatal, because the WAL already starts from this snapshot. Owner: core loop.
 #pragma once
 
@@ -22,6 +22,7 @@
 #include "auth/store.h"
 #include "base/ids.h"
 #include "base/status.h"
+#include "datadir/snapshot_installer.h"
 #include "lease/lessor.h"
 #include "member/environment.h"
 #include "mvcc/index/store_image.h"
@@ -55,7 +56,7 @@ class SnapshotInstallation {
     storage::Backend& backend;
     storage::Engine& engine;
     const Environment& environment;
-    size_t write_bytes;  // see datadir::InstallOptions
+    datadir::InstallOptions options;
     // Runs `on_paused` once no background task uses the store. No new task starts until on_installed().
     std::function<void(std::function<void()> on_paused)> pause_tasks;
     std::function<int64_t()> lease_ttl_min_s;

@@ -6,6 +6,7 @@
 
 #include "datadir/data_dir.h"
 #include "datadir/member_database.h"
+#include "member/maintenance/database_mirror.h"
 #include "storage/wal/wal.h"
 
 namespace member {
@@ -14,7 +15,6 @@ namespace {
 constexpr base::Duration kDiskCheckInterval = std::chrono::seconds(1);
 constexpr uint64_t kMeasureEachTickBelowBytes = 1u << 30;
 constexpr uint64_t kSameDiskToleranceBytes = 4u << 20;  // the free space changes between two calls
-constexpr uint64_t kExportMarginBytes = 32u << 20;
 constexpr uint64_t kReserveInodes = 16;  // for the tables, logs and snapshot files that deletes and compactions create
 
 uint64_t minus(uint64_t from, uint64_t bytes) { return from - std::min(from, bytes); }
@@ -32,7 +32,6 @@ void measure_disk(io::Disk& disk, const cluster::Config& config, DiskFacts& fact
   facts.wal_free_bytes = free_bytes(wal_dir);
   const auto [less, more] = std::minmax(facts.store_free_bytes, facts.wal_free_bytes);
   facts.shares_disk = more - less < kSameDiskToleranceBytes;
-  facts.export_bytes = datadir::releasable_export_bytes(config, disk);
 }
 
 }  // namespace
@@ -61,18 +60,24 @@ void DiskSpace::tick(base::Instant now) {
   facts->segment_bytes = datadir::wal_options(config_).segment_bytes;
   facts->segment_left_bytes = parts_.segment_left_bytes();
   // The export goes before the writes until the next measurement can raise the alarm.
-  const uint64_t wanted = kExportMarginBytes + 2 * (written_since_ + parts_.uncommitted_bytes());
-  const auto measure = [this, facts, wanted] {
+  const uint64_t wanted = datadir::kExportMarginBytes + 2 * (written_since_ + parts_.uncommitted_bytes());
+  const auto is_released = std::make_shared<bool>(false);
+  const auto measure = [this, facts, wanted, is_released, keeper = parts_.database ? parts_.database->keeper() : nullptr] {
     measure_disk(environment_.files, config_, *facts);
-    if (needs_room_of_export(*facts, wanted) && datadir::release_export(config_, environment_.files))
-      measure_disk(environment_.files, config_, *facts);
+    facts->export_bytes = keeper != nullptr ? keeper->releasable_bytes() : 0;
+    if (keeper == nullptr || !needs_room_of_export(*facts, wanted)) return;
+    keeper->remove(datadir::no_room_for_export());
+    *is_released = true;
+    facts->export_bytes = 0;
+    measure_disk(environment_.files, config_, *facts);
   };
-  environment_.engine_writer().submit(measure,
-                                      [this, facts, written = written_since_, uncommitted = parts_.uncommitted_bytes()] {
-                                        written_before_ = std::max(written, uncommitted);
-                                        written_since_ -= written;
-                                        on_measured(*facts);
-                                      });
+  environment_.engine_writer().submit(
+      measure, [this, facts, is_released, written = written_since_, uncommitted = parts_.uncommitted_bytes()] {
+        written_before_ = std::max(written, uncommitted);
+        written_since_ -= written;
+        on_measured(*facts);
+        if (*is_released) parts_.database->on_released();
+      });
 }
 
 void DiskSpace::on_measured(const DiskFacts& facts) {

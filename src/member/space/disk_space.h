@@ -11,6 +11,8 @@
 
 namespace member {
 
+class DatabaseMirror;
+
 struct DiskFacts {
   uint64_t store_free_bytes = 0, wal_free_bytes = 0;
   bool shares_disk = true;  // the store and the WAL
@@ -36,6 +38,7 @@ class DiskSpace {
     std::function<uint64_t()> uncommitted_bytes;  // of the store
     std::function<uint64_t()> segment_left_bytes;
     std::function<void()> shrink_wal;  // called once a second while the WAL's disk is short
+    DatabaseMirror* database = nullptr;
   };
 
   explicit DiskSpace(Parts parts) : parts_(std::move(parts)) {}
@@ -44,7 +47,8 @@ class DiskSpace {
   bool has_room_for(uint64_t bytes) const { return written_before_ + written_since_ + bytes < writable_; }
   // A repair deletes the export if it needs its room.
   bool has_room_for_copy(uint64_t bytes) const { return has_room_for(bytes - std::min(bytes, export_bytes_)); }
-  void on_written(uint64_t bytes) { written_since_ += bytes; }
+  // A member/snap/db that does not give way takes them too.
+  void on_written(uint64_t bytes) { written_since_ += config_.db_file_interval > base::Duration(0) ? 2 * bytes : bytes; }
   void tick(base::Instant now);
 
  private:

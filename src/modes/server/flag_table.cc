@@ -439,7 +439,7 @@ constexpr ServerFlag kMember[] = {
      "Memory for requests in flight, responses and watch queues (0: a quarter of the memory limit, at most 1 GiB).",
      unsigned_field<&C::memory_budget_bytes>("uint64"), kOwn},
     {"db-file-interval", "db-file-interval", " ''",
-     "How often the copy of the data at member/snap/db is renewed (0: no copy; not set: by load and size).",
+     "Longest age of member/snap/db, which then is never deleted for room (0: no file; not set: 2 to 5 s).",
      duration_field<&C::db_file_interval>(), kOwn},
     {"backup-url", "backup-url", " ''",
      "Location of the continuous backup (file:///path or s3://bucket/prefix), for point-in-time restores.",

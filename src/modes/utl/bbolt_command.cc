@@ -28,7 +28,7 @@ constexpr const char* kFormatUsage = "output format: auto|ascii-encoded|hex|byte
 // The reader holds the lock as long as it lives.
 Result<std::unique_ptr<Reader>> open(const Invocation& invocation) {
   const std::string& path = invocation.arguments[0];
-  if (Status current = refuse_outdated_database(path); !current.ok()) return current;
+  if (Status present = refuse_missing_database(path); !present.ok()) return present;
   io::RealDisk disk;
   const Result<io::FileInfo> info = disk.stat(path);
   if (info.status().code() == Code::kNotFound) {

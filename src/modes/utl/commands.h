@@ -24,9 +24,9 @@ std::string write_out(Command& command);
 bool is_for_reading(Command& command, int descriptor);
 // Runs before every command of etcdutl. Those that etcdctl shares call it themselves.
 void choose_log_format(Command& command);
-// Fails if `path` leads to the database of a member (DIR/member/snap/db) that has newer data in member/store, or has no such
-// database. The text says how to make a snapshot of the store.
-base::Status refuse_outdated_database(const std::string& path);
+// Fails if `path` leads to the database of a member (DIR/member/snap/db) that has none. The text says
+// how to make a snapshot of the store.
+base::Status refuse_missing_database(const std::string& path);
 // Whether --write-out may be that.
 bool is_format(std::string_view text);
 

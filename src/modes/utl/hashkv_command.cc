@@ -60,8 +60,8 @@ base::Result<mvcc::KeyHash> hash_of_path(io::Disk& disk, const std::string& path
 Exit run_hashkv(const Invocation& invocation, const HashFlags& flags) {
   const std::string& format = global_flags(invocation.command).write_out;
   if (!is_format(format)) return fail(kExitBadFeature, "unsupported output format");
-  if (const base::Status current = refuse_outdated_database(invocation.arguments[0]); !current.ok()) {
-    return fail(kExitError, std::string(current.text()));
+  if (const base::Status present = refuse_missing_database(invocation.arguments[0]); !present.ok()) {
+    return fail(kExitError, std::string(present.text()));
   }
   io::RealDisk disk;
   const auto compute = [&] {

@@ -113,8 +113,7 @@ std::string migration_obstacle(MinorVersion from, MinorVersion to, MinorVersion 
 }
 
 // The versions differ only in the version row, so one write covers any distance.
-Status migrate(offline::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target,
-               const datadir::Progress& progress) {
+Status migrate(offline::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target) {
   const Result<MinorVersion> stored = version_of_store(member);
   if (!stored.ok()) return stored.status();
   if (*stored == target) {
@@ -131,7 +130,7 @@ Status migrate(offline::StoppedMember& member, io::Disk& disk, const MigrateFlag
   }
 
   const std::string row = target < kVersionRowSince ? "" : target.text();
-  if (Status status = member.set_storage_version(row, progress); !status.ok()) return status;
+  if (Status status = member.set_storage_version(row); !status.ok()) return status;
   if (obstacle.empty()) {
     for (MinorVersion passed = *stored; passed != target;) {
       passed.minor += passed < target ? 1 : -1;
@@ -171,7 +170,7 @@ Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
                                              flags.wal_dir);
   ProgressLine line(invocation.terminal.err, "migrating");
   Status done = member.ok() ? check_cluster_version(**member, flags, *target) : member.status();
-  if (done.ok()) done = migrate(**member, disk, flags, *target, line.progress());
+  if (done.ok()) done = migrate(**member, disk, flags, *target);
   if (done.ok()) done = (*member)->leave_database(line.progress());
   if (done.ok()) base::log::notice(flags.data_dir + " has storage version " + text_of(*target) + " and a database for Go etcd");
   return done.ok() ? Exit() : fail(kExitError, std::string(done.text()));

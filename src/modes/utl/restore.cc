@@ -235,7 +235,7 @@ Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
   options.wait = wait_for_lock(flags.lock_timeout);
   io::StoppableDisk disk(real_disk);
   options.exchange = std::bind_front(&io::RealDisk::exchange, &real_disk);
-  if (const base::Status current = refuse_outdated_database(options.snapshot_path); !current.ok()) return exit_for(current);
+  if (const base::Status present = refuse_missing_database(options.snapshot_path); !present.ok()) return exit_for(present);
   // Before the replay, during which another restored member may start.
   options.replaced = list_replaced_clusters(flags.member_backup_url);
   datadir::StoreSummary summary;

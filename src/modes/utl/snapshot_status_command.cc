@@ -49,8 +49,8 @@ Exit run_status(const Invocation& invocation) {
   choose_log_format(invocation.command);
   const std::string& path = invocation.arguments[0];
   const std::string format = is_for_reading(invocation.command, STDOUT_FILENO) ? "table" : write_out(invocation.command);
-  if (const base::Status current = refuse_outdated_database(path); !current.ok()) {
-    return fail(kExitError, std::string(current.text()));
+  if (const base::Status present = refuse_missing_database(path); !present.ok()) {
+    return fail(kExitError, std::string(present.text()));
   }
   io::RealDisk disk;
   if (base::Result<io::FileInfo> info = disk.stat(path); !info.ok()) {

@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "cli/completion.h"
 #include "cli/invocation.h"
-#include "datadir/found_store.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 
@@ -48,20 +47,14 @@ void choose_log_format(Command& command) {
   if (is_for_reading(command, STDERR_FILENO)) base::log::use_brief_format();
 }
 
-base::Status refuse_outdated_database(const std::string& path) {
+base::Status refuse_missing_database(const std::string& path) {
   std::error_code failed;
   const std::filesystem::path file = std::filesystem::weakly_canonical(std::filesystem::absolute(path, failed), failed);
   const std::filesystem::path member = file.parent_path().parent_path();
   if (file != member / "snap/db" || !std::filesystem::exists(member / "store/CURRENT", failed)) return {};
   io::RealDisk disk;
   const base::Status found = disk.stat(path).status();
-  if (found.ok()) {
-    if (!datadir::is_database_current(disk, member)) {
-      base::log::warn("this file lacks the member's latest entries; `etcdutl snapshot save FILE --data-dir DIR` saves all",
-                      {{"path", path}});
-    }
-    return {};
-  }
+  if (found.ok()) return {};
   const std::string data_dir = std::filesystem::proximate(member.parent_path(), failed);
   return base::Status(base::Code::kFailedPrecondition,
                       std::string(found.text()) + "; the data is in " + data_dir +

@@ -1,61 +1,22 @@
 #include "storage/bolt/reader.h"
 
 #include <algorithm>
-#include <bit>
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/crc32c.h"
 #include "base/verify.h"
 #include "storage/bolt/format.h"
 
 namespace storage::bolt {
 
-using base::Code;
 using base::Result;
 using base::Status;
 
-namespace {
-
-constexpr int kPageBytesLog2Min = 9, kPageBytesLog2Max = 24;
-
-uint16_t load_le16(const char* p) {
-  return static_cast<uint16_t>(static_cast<uint8_t>(p[0]) | static_cast<uint8_t>(p[1]) << 8);
-}
-
-struct Header {
-  uint64_t id;
-  uint16_t flags, count;
-  uint32_t overflow;
-};
-
-// REQUIRES: at least kPageHeaderBytes.
-Header parse_header(std::string_view page) {
-  return {base::load_le64(page.data()), load_le16(page.data() + 8), load_le16(page.data() + 10),
-          base::load_le32(page.data() + 12)};
-}
-
-struct Meta {
-  uint64_t page_bytes, root, end, txid;
-};
-
-// Whether a meta page begins here: magic, version and checksum are right and the numbers make sense.
-bool parse_meta(std::string_view page, Meta* meta) {
-  if (page.size() < kPageHeaderBytes + kMetaBytes) return false;
-  const std::string_view body = page.substr(kPageHeaderBytes, kMetaBytes);
-  if (base::load_le32(body.data()) != kMagic || base::load_le32(body.data() + 4) != kFormatVersion) return false;
-  if (base::load_le64(body.data() + kMetaSummedBytes) != fnv1a(body.substr(0, kMetaSummedBytes))) return false;
-  *meta = {base::load_le32(body.data() + 8), base::load_le64(body.data() + 16), base::load_le64(body.data() + 40),
-           base::load_le64(body.data() + 48)};
-  return std::has_single_bit(meta->page_bytes) && meta->page_bytes >= uint64_t{1} << kPageBytesLog2Min &&
-         meta->page_bytes <= uint64_t{1} << kPageBytesLog2Max;
-}
-
-}  // namespace
-
 std::optional<uint64_t> database_bytes(std::string_view head) {
-  Meta meta{};
-  if (!parse_meta(head, &meta) || meta.end > INT64_MAX / meta.page_bytes) return std::nullopt;
-  return meta.end * meta.page_bytes;
+  const std::optional<Meta> meta = parse_meta(head);
+  if (!meta || meta->end > INT64_MAX / meta->page_bytes) return std::nullopt;
+  return meta->end * meta->page_bytes;
 }
 
 // A leaf or branch with all that belongs to it. The elements' places are checked when they are asked for.
@@ -74,7 +35,7 @@ class Reader::Walk {
   Status begin(const Bucket& bucket) {
     if (bucket.root != 0) return push(bucket.root, {}, false);
     if (bucket.inline_page.size() < kPageHeaderBytes) return reader_.damaged(reader_.root_, "an inline bucket without a page");
-    const Header header = parse_header(bucket.inline_page);
+    const PageHeader header = parse_header(bucket.inline_page);
     if (header.flags != kLeafPage) return reader_.damaged(reader_.root_, "an inline bucket that is not a leaf");
     path_.push_back({{reader_.root_, true, header.count, bucket.inline_page}, 0, {}, false});
     return enter(true);
@@ -219,7 +180,7 @@ class Reader::Walk {
   bool taken_ = false;  // the last step gave a row
 };
 
-Reader::Reader(std::unique_ptr<io::File> file) : file_(std::move(file)) {}
+Reader::Reader(std::unique_ptr<io::File> file, const Meta& meta) : file_(std::move(file)), meta_(meta) {}
 Reader::~Reader() = default;
 
 Result<std::unique_ptr<Reader>> Reader::open(io::Disk& disk, const std::string& path) {
@@ -228,54 +189,16 @@ Result<std::unique_ptr<Reader>> Reader::open(io::Disk& disk, const std::string& 
   return open(std::move(*file));
 }
 
-Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<io::File> file) {
-  std::unique_ptr<Reader> reader(new Reader(std::move(file)));
-  Status done = reader->read_meta();
-  if (done.ok()) done = reader->list_buckets();
-  if (!done.ok()) return done;
+Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<io::File> file, Checksum checksum) {
+  const Result<Meta> meta = read_meta(*file);
+  if (!meta.ok()) return meta.status();
+  std::unique_ptr<Reader> reader(new Reader(std::move(file), *meta));
+  if (checksum == Checksum::kSum) reader->checksum_ = 0;
+  if (Status listed = reader->list_buckets(); !listed.ok()) return listed;
   return reader;
 }
 
-Status Reader::damaged(uint64_t page, const std::string& what) const {
-  return Status(Code::kDataLoss, "bolt: damaged database: page " + std::to_string(page) + " at offset " +
-                                     std::to_string(page * page_bytes_) + ": " + what);
-}
-
-// The first meta tells where the second is; if the first is broken, the second is looked for at every page size there can be.
-Status Reader::read_meta() {
-  char buffer[kPageHeaderBytes + kMetaBytes];
-  Meta best{}, meta{};
-  bool found = false;
-  const auto look = [&](uint64_t offset) -> Status {
-    const Result<size_t> got = file_->read_at(offset, buffer, sizeof buffer);
-    if (!got.ok()) return got.status();
-    if (!parse_meta({buffer, *got}, &meta) || (found && meta.txid <= best.txid)) return {};
-    if (offset != 0 && offset != meta.page_bytes) return {};
-    best = meta;
-    found = true;
-    return {};
-  };
-  if (Status done = look(0); !done.ok()) return done;
-  if (found) {
-    if (Status done = look(best.page_bytes); !done.ok()) return done;
-  } else {
-    for (int log2 = kPageBytesLog2Min; log2 <= kPageBytesLog2Max && !found; ++log2) {
-      if (Status done = look(uint64_t{1} << log2); !done.ok()) return done;
-    }
-  }
-  if (!found) return Status(Code::kDataLoss, "bolt: no database: both meta pages are invalid");
-  page_bytes_ = best.page_bytes;
-  root_ = best.root;
-  end_ = best.end;
-  txid_ = best.txid;
-  const Result<uint64_t> size = file_->size();
-  if (!size.ok()) return size.status();
-  if (end_ > *size / page_bytes_) {
-    return Status(Code::kDataLoss, "bolt: the database is cut off: the file has " + std::to_string(*size) + " bytes, and " +
-                                       std::to_string(end_) + " pages of " + std::to_string(page_bytes_) + " are in use");
-  }
-  return {};
-}
+Status Reader::damaged(uint64_t page, const std::string& what) const { return damaged_page(page, page_bytes_, what); }
 
 Result<Reader::Page> Reader::read_page(uint64_t id) {
   if (id < kFirstPage || id >= end_) return damaged(id, "there are pages 2 to " + std::to_string(end_) + " only");
@@ -291,7 +214,7 @@ Result<Reader::Page> Reader::read_page(uint64_t id) {
     return {};
   };
   if (Status done = read(page_bytes_); !done.ok()) return done;
-  const Header header = parse_header(page.bytes);
+  const PageHeader header = parse_header(page.bytes);
   if (header.id != id) return damaged(id, "its header has the page id " + std::to_string(header.id));
   if (header.flags != kLeafPage && header.flags != kBranchPage) {
     return damaged(id, "flags " + std::to_string(header.flags) + " indicate neither a leaf nor a branch");
@@ -304,6 +227,7 @@ Result<Reader::Page> Reader::read_page(uint64_t id) {
   pages_read_ += run;
   if (pages_read_ > end_) return damaged(id, "pages are used twice");
   if (Status done = read(run * page_bytes_); !done.ok()) return done;
+  if (checksum_) *checksum_ += base::crc32c(page.bytes);
   page.is_leaf = header.flags == kLeafPage;
   page.count = header.count;
   return page;
@@ -351,6 +275,21 @@ bool Reader::next() {
 void Reader::skip_to(std::string_view bucket, std::string_view key) {
   for (; at_ < names_.size() && names_[at_] < bucket; ++at_) walk_.reset();
   if (at_ < names_.size() && names_[at_] == bucket && walk_ == nullptr) first_key_ = key;
+}
+
+Status Reader::copy_to(io::File& copy) const {
+  constexpr uint64_t kCopyBytes = 256u << 10;
+  std::string bytes;
+  Meta meta = meta_;
+  meta.checksum = checksum_;
+  for (meta.page = meta.txid = 0; meta.page < kFirstPage; meta.txid = ++meta.page) append_meta(bytes, meta);
+  Status done = copy.write_at(0, bytes);
+  for (uint64_t at = bytes.size(); done.ok() && at < size_bytes(); at += bytes.size()) {
+    bytes.resize(std::min(kCopyBytes, size_bytes() - at));
+    done = file_->read_at(at, bytes.data(), bytes.size()).status();
+    if (done.ok()) done = copy.write_at(at, bytes);
+  }
+  return done;
 }
 
 std::string_view Reader::key() const { return walk_->key(); }

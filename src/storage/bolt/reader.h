@@ -15,6 +15,7 @@
 #include "base/status.h"
 #include "io/disk.h"
 #include "io/read_window.h"
+#include "storage/bolt/page.h"
 #include "storage/bolt/rows.h"
 
 namespace storage::bolt {
@@ -28,9 +29,10 @@ std::optional<uint64_t> database_bytes(std::string_view head);
 
 class Reader final : public Rows {
  public:
+  enum class Checksum { kNone, kSum };
   // Chooses the newer good meta and lists the buckets. What is behind the last page (a snapshot's digest) is ignored.
   // kDataLoss: no database, cut off, or damaged.
-  static base::Result<std::unique_ptr<Reader>> open(std::unique_ptr<io::File> file);
+  static base::Result<std::unique_ptr<Reader>> open(std::unique_ptr<io::File> file, Checksum checksum = Checksum::kNone);
   static base::Result<std::unique_ptr<Reader>> open(io::Disk& disk, const std::string& path);
   ~Reader() override;
 
@@ -38,8 +40,14 @@ class Reader final : public Rows {
   const std::vector<std::string>& buckets() const { return names_; }
   // Bytes of the database: what bbolt calls the size of a transaction.
   uint64_t size_bytes() const { return end_ * page_bytes_; }
-  uint64_t txid() const { return txid_; }
+  uint64_t txid() const { return meta_.txid; }
   uint64_t page_bytes() const { return page_bytes_; }
+  const Meta& meta() const { return meta_; }
+  // With Checksum::kSum: that of a seal (page.h), over the pages that were read so far.
+  std::optional<uint64_t> checksum() const { return checksum_; }
+  // Copies the database that was opened into an empty file, even if it has been continued since, and seals the copy. Does not
+  // sync. REQUIRES: Checksum::kSum, and next() has gone through all rows.
+  base::Status copy_to(io::File& copy) const;
 
   // A page with what belongs to it, as next() comes to it: for statistics.
   struct PageUse {
@@ -69,18 +77,16 @@ class Reader final : public Rows {
     std::string inline_page;  // a whole leaf page
   };
 
-  explicit Reader(std::unique_ptr<io::File> file);
-  base::Status read_meta();
+  Reader(std::unique_ptr<io::File> file, const Meta& meta);
   base::Status list_buckets();
   base::Result<Page> read_page(uint64_t id);
   base::Status damaged(uint64_t page, const std::string& what) const;
 
   const std::unique_ptr<io::File> file_;
   io::ReadWindow window_;
-  uint64_t page_bytes_ = 0;
-  uint64_t root_ = 0;
-  uint64_t end_ = 0;  // first page that is not in use
-  uint64_t txid_ = 0;
+  const Meta meta_;
+  const uint64_t page_bytes_ = meta_.page_bytes, root_ = meta_.root, end_ = meta_.end;
+  std::optional<uint64_t> checksum_;
   uint64_t pages_read_ = 0;  // more than there are: one is used twice
   std::vector<std::string> names_;
   std::vector<Bucket> buckets_;

@@ -7,66 +7,89 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "storage/bolt/writer.h"
+#include "storage/bolt/reader.h"
+#include "storage/bolt/tree.h"
 
 namespace storage::bolt {
 namespace {
 
-constexpr std::string_view kSealMagic = "etcdseal";
-constexpr size_t kSealSizeAt = 8, kSealCrcAt = 16, kSealBytes = 20;
-constexpr uint64_t kSealOffset = 2 * kWritePageBytes - kSealBytes;
-constexpr size_t kSealReadBytes = 256u << 10;
+constexpr size_t kFileSealSizeAt = 8, kFileSealCrcAt = 16, kFileSealBytes = 20;
+constexpr uint64_t kFileSealOffset = 2 * kWritePageBytes - kFileSealBytes;
+constexpr size_t kFileSealReadBytes = 256u << 10;
 
-using SealBytes = std::array<char, kSealBytes>;
+using FileSeal = std::array<char, kFileSealBytes>;
 
-base::Result<std::optional<SealBytes>> read_seal(const io::File& file) {
-  SealBytes seal{};
-  const base::Result<size_t> read = file.read_at(kSealOffset, seal.data(), seal.size());
+base::Status seal_mismatch(const std::string& path) {
+  return {base::Code::kDataLoss, path + " does not match its checksum: it was damaged after a member had written it"};
+}
+
+base::Result<std::optional<FileSeal>> read_file_seal(const io::File& file) {
+  FileSeal seal{};
+  const base::Result<size_t> read = file.read_at(kFileSealOffset, seal.data(), seal.size());
   if (!read.ok()) return read.status();
-  const bool is_present = *read == kSealBytes && std::string_view(seal.data(), kSealMagic.size()) == kSealMagic;
+  const bool is_present = *read == kFileSealBytes && std::string_view(seal.data(), kSealMagic.size()) == kSealMagic;
   return is_present ? std::optional(seal) : std::nullopt;
+}
+
+base::Status check_file_seal(const io::File& file, const std::string& path) {
+  const base::Result<std::optional<FileSeal>> seal = read_file_seal(file);
+  if (!seal.ok() || !seal->has_value()) return seal.status();
+  const uint64_t size = base::load_le64(&(**seal)[kFileSealSizeAt]);
+  std::string buffer(kFileSealReadBytes, '\0');
+  uint32_t crc = 0;
+  for (uint64_t at = 0; at < size;) {
+    const base::Result<size_t> read = file.read_at(at, buffer.data(), std::min<uint64_t>(buffer.size(), size - at));
+    if (!read.ok()) return read.status();
+    if (*read == 0) break;
+    if (at == 0) std::fill_n(&buffer[kFileSealOffset], kFileSealBytes, '\0');
+    crc = base::crc32c_extend(crc, {buffer.data(), *read});
+    at += *read;
+  }
+  return size > kFileSealOffset && crc == base::load_le32(&(**seal)[kFileSealCrcAt]) ? base::Status() : seal_mismatch(path);
+}
+
+// The newest meta with the sum of its pages. kDataLoss also if its seal has another.
+base::Result<Meta> sum_pages(std::unique_ptr<io::File> file, const std::string& path) {
+  const base::Result<std::unique_ptr<Reader>> reader = Reader::open(std::move(file), Reader::Checksum::kSum);
+  if (!reader.ok()) return reader.status();
+  while ((*reader)->next()) continue;
+  if (!(*reader)->status().ok()) return (*reader)->status();
+  Meta meta = (*reader)->meta();
+  if (meta.checksum && meta.checksum != (*reader)->checksum()) return seal_mismatch(path);
+  meta.checksum = (*reader)->checksum();
+  return meta;
+}
+
+// False also for a file without a valid meta, which its reader reports.
+base::Result<bool> has_sealed_meta(const io::File& file) {
+  const base::Result<Meta> meta = read_meta(file);
+  if (!meta.ok() && meta.status().code() != base::Code::kDataLoss) return meta.status();
+  return meta.ok() && meta->checksum.has_value();
 }
 
 }  // namespace
 
-void Seal::add(std::string_view bytes) {
-  size_ += bytes.size();
-  crc_ = base::crc32c_extend(crc_, bytes);
-}
-
-base::Status Seal::write(io::File& file) const {
-  SealBytes seal{};
-  std::ranges::copy(kSealMagic, seal.begin());
-  base::store_le64(&seal[kSealSizeAt], size_);
-  base::store_le32(&seal[kSealCrcAt], crc_);
-  return file.write_at(kSealOffset, {seal.data(), seal.size()});
-}
-
 base::Result<bool> is_sealed(io::Disk& disk, const std::string& path) {
   const base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  const base::Result<std::optional<SealBytes>> seal = file.ok() ? read_seal(**file) : file.status();
+  const base::Result<bool> in_meta = file.ok() ? has_sealed_meta(**file) : file.status();
+  if (!in_meta.ok() || *in_meta) return in_meta;
+  const base::Result<std::optional<FileSeal>> seal = read_file_seal(**file);
   return seal.ok() ? base::Result<bool>(seal->has_value()) : seal.status();
 }
 
 base::Status check_seal(io::Disk& disk, const std::string& path) {
-  const base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  const base::Result<std::optional<SealBytes>> seal = file.ok() ? read_seal(**file) : file.status();
-  if (!seal.ok() || !seal->has_value()) return seal.status();
-  const uint64_t size = base::load_le64(&(**seal)[kSealSizeAt]);
-  std::string buffer(kSealReadBytes, '\0');
-  uint32_t crc = 0;
-  for (uint64_t at = 0; at < size;) {
-    const base::Result<size_t> read = (*file)->read_at(at, buffer.data(), std::min<uint64_t>(buffer.size(), size - at));
-    if (!read.ok()) return read.status();
-    if (*read == 0) break;
-    if (at == 0) std::fill_n(&buffer[kSealOffset], kSealBytes, '\0');
-    crc = base::crc32c_extend(crc, {buffer.data(), *read});
-    at += *read;
-  }
-  if (size > kSealOffset && crc == base::load_le32(&(**seal)[kSealCrcAt])) return {};
-  return {base::Code::kDataLoss, path +
-                                     " does not match its checksum: it was damaged after a member had exported it, "
-                                     "or Go etcd was killed in its first write to it and must start once more"};
+  base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
+  const base::Result<bool> in_meta = file.ok() ? has_sealed_meta(**file) : file.status();
+  if (!in_meta.ok()) return in_meta.status();
+  return *in_meta ? sum_pages(std::move(*file), path).status() : check_file_seal(**file, path);
+}
+
+base::Result<Meta> meta_with_checksum(io::Disk& disk, const std::string& path) {
+  base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
+  const base::Result<Meta> meta = file.ok() ? read_meta(**file) : file.status();
+  if (!meta.ok() || meta->checksum) return meta;
+  const base::Status sound = check_file_seal(**file, path);
+  return sound.ok() ? sum_pages(std::move(*file), path) : sound;
 }
 
 }  // namespace storage::bolt

@@ -1,32 +1,23 @@
-// A checksum of a whole bbolt file, which has none for its rows. It also tells our export from a database that Go etcd has
-// written to: it lies in the unused end of the older meta page, which bbolt's first commit overwrites. Blocking.
+// The checksum of a bbolt file that this program has written last (page.h). bbolt itself has none for its rows. Blocking.
 //
-//   end of page 1     8 bytes "etcdseal", u64 size of the file, u32 CRC-32C of the file with zeros in place of the seal
+// Release 9 sealed the whole file at the end of page 1, which any later commit overwrites:
+//   8 bytes "etcdseal", u64 size of the file, u32 CRC-32C of the file with zeros in place of the seal
 #pragma once
 
-#include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "base/status.h"
 #include "io/disk.h"
+#include "storage/bolt/page.h"
 
 namespace storage::bolt {
 
-class Seal {
- public:
-  // The next bytes that a Writer has given.
-  void add(std::string_view bytes);
-  // REQUIRES: `file` has all of them.
-  base::Status write(io::File& file) const;
-
- private:
-  uint64_t size_ = 0;
-  uint32_t crc_ = 0;
-};
-
+// False also for a file that is no database.
 base::Result<bool> is_sealed(io::Disk& disk, const std::string& path);
-// Reads all of a sealed file, and accepts any other. kDataLoss: it has changed since it was sealed.
+// Reads all pages in use of a sealed file, and accepts any other. kDataLoss: it has changed since it was sealed.
 base::Status check_seal(io::Disk& disk, const std::string& path);
+// The newest meta with its checksum, with which an Appender leaves the file sealed. Unless the meta has one, this reads all
+// pages. kDataLoss: they are damaged.
+base::Result<Meta> meta_with_checksum(io::Disk& disk, const std::string& path);
 
 }  // namespace storage::bolt

@@ -26,14 +26,13 @@
 
 #include "base/status.h"
 #include "storage/bolt/rows.h"
+#include "storage/bolt/tree.h"
 
 namespace storage {
 class View;
 }
 
 namespace storage::bolt {
-
-inline constexpr size_t kWritePageBytes = 4096;
 
 // Upper bounds for bucket `key`. What they exceed the truth by becomes unused pages.
 struct KeyTotals {

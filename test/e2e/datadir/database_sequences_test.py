@@ -19,7 +19,7 @@ from harness.etcdutl import UTL, utl
 from harness.lineages import restore, wipe
 from harness.small_disk import small_disk
 from harness.store_damage import (DAMAGES, contents, copy_over, put, store_of, text, truncate, unseal, wait_for_line,
-                                  wait_until_repaired)
+                                  wait_until_idle, wait_until_repaired)
 
 KEEP, OFF = "--db-file-interval=1h", "--db-file-interval=0"
 QUICK = ["--heartbeat-interval=10", "--election-timeout=50"]
@@ -479,19 +479,19 @@ class ReadOnlyVolume(unittest.TestCase):
 
 
 class Presence(unittest.TestCase):
-    def test_a_disk_without_room_for_a_copy_keeps_the_last_one(self):
+    def test_a_disk_without_room_for_a_second_file_keeps_the_first_current(self):
         member = Member(KEEP)
         self.addCleanup(member.remove)
         member.flags.append(f"--wal-dir={member.root / 'wal'}")
         small_disk(self, member.data_dir, "120m")
-        self.assertTrue(put(member.start(), b"large", os.urandom(1_200_000)))
-        member.stop()
-        for value, end in (b"first", member.stop), (b"second", member.kill), (b"third", member.kill):
-            wait_for_line(member.start(), "too little disk space")
-            self.assertTrue(put(member, b"key", value))
-            member.ctl("defrag")  # commits the store
-            end()
-            self.assertIn(b"first", database_of(member).read_bytes())
+        member.start()
+        for number in range(22):
+            self.assertTrue(put(member, b"%d" % number, os.urandom(1_000_000)))
+        wait_until_idle(member)
+        (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 40_000_000))
+        self.assertIn("needs the disk space", member.ctl("defrag", check=False).stderr)
+        self.assertTrue(put(member, b"key", b"a later value"))
+        wait_until("the value in the file", lambda: b"a later value" in database_of(member).read_bytes())
 
     def test_a_member_that_joins_or_returns_writes_it_once_it_has_caught_up(self):
         with Cluster(KEEP, size=1) as cluster:

@@ -8,18 +8,15 @@ import unittest
 
 import harness
 from harness import Cluster, Member, wait_until
+from harness.database_file import database_of
 from harness.etcdutl import utl
 from harness.lineages import restore
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, drop_from_log, next_start,
-                                  overwrite, put, segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
+from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, doctor, drop_from_log, next_start,
+                                  put, rot_database, segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
 
 # Incompressible, and enough for several blocks of a table.
 OLD_DATA = {b"old-%d" % number: random.Random(number).randbytes(500) for number in range(30)}
-
-
-def database_of(member):
-    return member.data_dir / "member/snap/db"
 
 
 def used_bytes(segment):
@@ -62,7 +59,7 @@ class Export(unittest.TestCase):
             member.flags.remove(NO_EXPORT)
             member.restart().stop()
             damage_value(member, data[b"key-5"])
-            overwrite(database_of(member).parent, data[b"key-1"], "db")  # Another of its rows does not matter.
+            rot_database(member, data[b"key-1"])  # Another of its rows does not matter.
             self.assertIn("nothing is lost", next_start(member))
             member.start()
             wait_until("all values", lambda: contents(member) == data | OLD_DATA)
@@ -91,21 +88,10 @@ class Export(unittest.TestCase):
         with Member() as member:
             self.assertTrue(put(member, b"key", b"a secret value"))
             member.stop()
-            overwrite(database_of(member).parent, b"a secret value", "db")
+            rot_database(member, b"a secret value")
             member.start()
-            wait_until("a sound export", lambda: b"a secret value" in database_of(member).read_bytes())
+            wait_until("a sound export", lambda: utl("snapshot", "status", database_of(member)).returncode == 0)
             self.assertEqual(list(database_of(member).parent.glob("db.*")), [])
-
-    def test_it_is_renewed_by_its_age_also_across_restarts(self):
-        with Member() as member:
-            self.assertTrue(put(member, b"key", b"young"))
-            member.kill()
-            written = database_of(member).stat()
-            member.start().kill()
-            self.assertEqual(database_of(member).stat().st_mtime_ns, written.st_mtime_ns)
-            os.utime(database_of(member), (written.st_mtime - 3600,) * 2)
-            member.start()
-            wait_until("the value in the file", lambda: b"young" in database_of(member).read_bytes())
 
     def test_it_gives_way_before_the_alarm(self):
         member = Member()
@@ -115,17 +101,17 @@ class Export(unittest.TestCase):
         member.start()
         for number in range(20):
             self.assertTrue(put(member, b"%d" % number, os.urandom(1_000_000)))
-        member.ctl("defrag")
-        self.assertGreater(database_of(member).stat().st_size, 20_000_000)
+        wait_until("all values in the file", lambda: database_of(member).stat().st_blocks * 512 > 20_000_000)
         (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 30_000_000))
         wait_until("the file to go", lambda: not database_of(member).exists())
         for number in range(8):
             self.assertTrue(put(member, b"later-%d" % number, os.urandom(1_000_000)))
         self.assertEqual(member.ctl("alarm", "list").stdout, "")
-        member.stop()
-        self.assertFalse(database_of(member).exists())
+        self.assertIn("member/snap/db is missing", doctor(member)["backup_failing", member.name]["what"])
+        self.assertFalse(database_of(member.restart()).exists())
         (member.data_dir / "filler").unlink()
-        self.assertIn(b"later-7", database_of(member.start()).read_bytes())
+        wait_until("the file to come back", database_of(member).exists)
+        self.assertIn(b"later-7", database_of(member).read_bytes())
 
     def test_it_gives_way_to_a_start_on_a_full_disk(self):
         member = Member()
@@ -147,11 +133,10 @@ class Export(unittest.TestCase):
             member.stop()
             shutil.rmtree(member.data_dir)
             restore(member, member.root / "saved.db")
-            written = database_of(member).stat().st_mtime_ns
-            self.assertTrue(put(member.start(), b"key", b"written later"))
-            self.assertEqual(database_of(member).stat().st_mtime_ns, written)
-            member.stop()
-            self.assertIn(b"written later", database_of(member).read_bytes())
+            with open(database_of(member), "rb") as written:
+                self.assertTrue(put(member.start(), b"key", b"written later"))
+                member.stop()
+                self.assertIn(b"written later", written.read())
 
     def test_a_restored_member_that_starts_late_writes_what_it_has_missed(self):
         with Cluster() as cluster:
@@ -215,7 +200,7 @@ class FalseEvidence(unittest.TestCase):
             for key in b"first", b"second", b"third":
                 self.assertTrue(put(member, key, b"the value of " + key))
             member.stop()
-            overwrite(database_of(member).parent, b"the value of first", "db")
+            rot_database(member, b"the value of first")
             restore = "restore", "--skip-hash-check", "--data-dir", member.root / "restored"
             for command in ("status",), restore:
                 done = utl("snapshot", *command, database_of(member))

@@ -44,24 +44,22 @@ class Takeover(unittest.TestCase):
             member.start().stop()
             self.assertEqual(list(database.parent.glob("db*")), [])
 
-    def test_tools_warn_of_an_outdated_database(self):
-        with harness.Member() as member:
-            database = member.data_dir / "member/snap/db"
-            self.leave_as_go_directory(member, "3.7")
-            old = database.read_bytes()
-            member.start().ctl("put", "k", "new")
-            member.stop()
-            database.write_bytes(old)
-            (member.root / "link").symlink_to(database)
-            restore = ["snapshot", "restore", "--skip-hash-check", f"--data-dir={member.root}/restored"]
-            for command in (restore, ["snapshot", "status"], ["hashkv"], ["bbolt", "buckets"]):
-                for path in (database, "db", "../snap//db", member.root / "link"):
-                    shutil.rmtree(member.root / "restored", ignore_errors=True)
-                    done = utl(*command, path, cwd=database.parent)
-                    self.assertEqual(done.returncode, 0, (command, path))
-                    self.assertIn("lacks the member's latest entries", done.stderr)
-            self.assertEqual(member.start().ctl("get", "k").stdout, "k\nnew\n")
-            self.assertEqual(list(database.parent.glob("db.*")), [])
+    def test_an_old_database_is_current_before_the_member_is_ready(self):
+        for compacts in False, True:
+            with self.subTest(compacts=compacts), harness.Member() as member:
+                database = member.data_dir / "member/snap/db"
+                member.ctl("put", "deleted", "value")
+                self.leave_as_go_directory(member, "3.7")
+                old = database.read_bytes()
+                member.start().ctl("del", "deleted")
+                member.ctl("put", "k", "new")
+                if compacts:
+                    member.ctl("compact", "--physical", "4")
+                member.stop()
+                database.write_bytes(old)
+                member.start().kill()
+                self.assertEqual(utl("hashkv", database).stdout, utl("hashkv", member.data_dir).stdout)
+                self.assertEqual(list(database.parent.glob("db.*")), [])
 
     def test_only_a_takeover_names_the_variables_that_go_ignored(self):
         with harness.Member() as member:
@@ -133,7 +131,8 @@ class Takeover(unittest.TestCase):
     def test_migrate_waits_for_a_downgrade_that_a_crash_has_interrupted(self):
         with harness.Member("--backend-batch-interval=1h", "--downgrade-check-time=1h") as member:
             wait_until("a cluster version", lambda: b"not_decided" not in member.get("/version")[2])
-            member.restart().ctl("downgrade", "enable", "3.6")
+            member.stop()
+            member.start().ctl("downgrade", "enable", "3.6")
             member.kill()
             migrate = "migrate", "--data-dir", member.data_dir, "--target-version=3.6"
             self.assertIn("start the member again and stop it once", utl(*migrate).stderr)

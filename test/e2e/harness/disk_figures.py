@@ -30,3 +30,11 @@ def written_bytes():
     os.sync()
     stats = (Path("/sys/block", disk.parent.name, "stat").read_text() for disk in Path("/sys/block").glob("*/device"))
     return sum(int(stat.split()[SECTORS_WRITTEN]) for stat in stats) * SECTOR_BYTES
+
+
+def device_written_bytes(path):
+    """The same for the device that holds `path`."""
+    os.sync()
+    device = path.stat().st_dev
+    figures = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()
+    return int(figures[SECTORS_WRITTEN]) * SECTOR_BYTES

@@ -18,7 +18,7 @@ WAITING = "waiting for a healthy member"
 SMALL_LOG = ("--snapshot-count=10", "--snapshot-catchup-entries=5")
 NO_EXPORT = "--db-file-interval=0"
 BLOCK = 4096
-SEAL_BYTES = 20
+SEAL_AT, SEAL_BYTES = 80, 20
 SMALL_COMMIT_SECONDS = 5  # a few writes wait this long for the store's commit
 
 
@@ -40,8 +40,9 @@ def stop(member):
 def unseal(database):
     """Erases the checksum of an export, as the first commit of Go etcd does."""
     with open(database, "r+b") as file:
-        file.seek(2 * BLOCK - SEAL_BYTES)
-        file.write(bytes(SEAL_BYTES))
+        for meta in 0, BLOCK:
+            file.seek(meta + SEAL_AT)
+            file.write(bytes(SEAL_BYTES))
 
 
 def wait_until_idle(member):
@@ -101,6 +102,12 @@ def overwrite(folder, needle, pattern="*"):
         file.seek(path.read_bytes().index(needle) + len(needle) // 2)
         file.write(b"?")
     return path
+
+
+def rot_database(member, needle):
+    """Changes a byte inside the last `needle` of member/snap/db. Earlier ones are in pages that are no longer used."""
+    database = member.data_dir / "member/snap/db"
+    flip_bit(database, database.read_bytes().rindex(needle) + len(needle) // 2)
 
 
 def flip_bit(path, offset):

@@ -22,6 +22,7 @@ from harness.store_damage import (
     overwrite,
     put,
     repairs_of,
+    rot_database,
     segment_of,
     set_aside,
     stop,
@@ -163,7 +164,7 @@ class OneMember(unittest.TestCase):
         self.assertTrue(put(member, b"last", b"write"))
         member.stop()
         overwrite(store_of(member), self.data[b"key11"], "*.recent")
-        overwrite(member.data_dir / "member/snap", self.data[b"key11"], "db")
+        rot_database(member, self.data[b"key11"])
         member.start()
         self.check_goes_on()
 

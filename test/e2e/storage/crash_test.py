@@ -119,7 +119,7 @@ class Kill(unittest.TestCase):
                     file.write(bytes(2 * 4096))
                 if interval == "100ms":
                     self.assertEqual(member.launch().wait(), 1)
-                    self.assertIn("the log was damaged", member.log.text())
+                    self.assertRegex(member.log.text(), "the log was damaged|acknowledged writes are lost")
                     continue
                 served = sorted(contents(member.start()))
                 self.assertLess(len(served), len(keys))

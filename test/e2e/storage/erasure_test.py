@@ -10,6 +10,7 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
 from harness.raw_grpc import Connection
+from harness.small_disk import small_disk
 from harness.store_damage import (DAMAGES, contents, copy_over, doctor, fill, put, set_aside, stop, store_of, wait_for_line,
                                   wait_until_repaired)
 
@@ -139,10 +140,25 @@ class OneMember(ErasureCase):
                 reader.start("/etcdserverpb.Maintenance/Snapshot", b"")
                 wait_for_line(member, "sending database snapshot")
                 delete_and_compact(member)
-                defrag_online(member)
-                wait_for_line(member, "a long read keeps files")
+                failed = member.ctl("defrag", PATIENT, check=False)
+                self.assertEqual((failed.returncode, "a long read keeps files" in failed.stderr), (1, True), failed.stderr)
                 self.assertNotEqual(files_with(member.data_dir, *secrets), [])
             wait_until("the old files to go", lambda: not files_with(member.data_dir, *secrets))
+            defrag_online(member)
+
+    @harness.only_ours("A copy at member/snap/db")
+    def test_a_disk_without_room_for_a_second_database_file(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        small_disk(self, member.data_dir, "256m")
+        member.start()
+        secrets = plant(member)
+        for i in range(20):
+            self.assertTrue(put(member, b"large%d" % i, os.urandom(1_000_000)))
+        wait_until("the secret in the file", lambda: "member/snap/db" in files_with(member.data_dir, *secrets))
+        delete_and_compact(member)
+        defrag_online(member)
+        self.check_is_erased(member, secrets)
 
 
 @harness.only_ours("Copies of the store")

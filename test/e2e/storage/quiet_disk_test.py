@@ -56,7 +56,7 @@ class QuietDisk(unittest.TestCase):
                 file.seek(start.index(b"value number 00") // 512 * 512 + 512)
                 file.write(bytes(65536))
             self.assertEqual(member.launch().wait(), 1)
-            self.assertRegex(member.log.text(), "but the log ends at.*etcdutl salvage")
+            self.assertRegex(member.log.text(), "the log .*ends at.*etcdutl salvage")
             saved = utl("salvage", f"--data-dir={member.data_dir}", member.root / "saved.db")
             self.assertIn("Saved 20 keys", saved.stdout + saved.stderr)
 

@@ -15,6 +15,7 @@
 #include "member/replication/raft_driver.h"
 #include "member/watch/watchers.h"
 #include "raft/message_check.h"
+#include "sim/checks/database_check.h"
 #include "sim/checks/state_check.h"
 #include "sim/harness/files.h"
 #include "sim/harness/repair.h"
@@ -327,6 +328,12 @@ void Machine::check_state(const std::string& when) {
   probe(("memory was compared with the rows " + when).c_str());
   const std::string difference = compare_state_with_rows(*node_);
   if (!difference.empty()) cluster_.fail("member " + std::to_string(number_) + " " + when + ": " + difference);
+  const base::Result<DatabaseState> file = read_database(*disk_, config_);
+  const member::Components& all = node_->components();
+  if (file.ok() && file->index == all.commits.durable_index() && !all.backend.commit_running() &&
+      file->rows != rows_after_compaction({{}, all.backend.engine(), nullptr})) {
+    cluster_.fail("member " + std::to_string(number_) + " " + when + ": member/snap/db differs from the store");
+  }
 }
 
 void Machine::check_state_once_installed(base::Index snapshot) {

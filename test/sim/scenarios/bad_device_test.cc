@@ -10,6 +10,7 @@
 #include "sim/harness/files.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/three.h"
+#include "storage/bolt/reader.h"
 #include "unit/sized.h"
 
 namespace sim {
@@ -118,7 +119,9 @@ TEST_CASE("bad device: an unreadable block of any file ends as well as a block o
         (void)Devices::file_with(machine, kind);
       }
       for (const std::string& path : Devices::files_of(machine)) {
-        const uint64_t count = (machine.disk().stat(path)->size_bytes + io::kFileBlockBytes - 1) / io::kFileBlockBytes;
+        const auto database = storage::bolt::Reader::open(machine.disk(), path);  // Nothing reads the hole at its end.
+        const uint64_t bytes = database.ok() ? (*database)->size_bytes() : machine.disk().stat(path)->size_bytes;
+        const uint64_t count = (bytes + io::kFileBlockBytes - 1) / io::kFileBlockBytes;
         for (uint64_t block = 0; block < count; ++block) {
           const bool is_sample = block + 1 == count || (members == 1 && block % 8 == 1);
           if (is_sample || sized(0, 1) == 1) blocks.emplace_back(path, block * io::kFileBlockBytes);
@@ -133,7 +136,7 @@ TEST_CASE("bad device: an unreadable block of any file ends as well as a block o
   }
 }
 
-TEST_CASE("bad device: a table block that only the opening reads is repaired from a peer, and a single member keeps it") {
+TEST_CASE("bad device: a table block that only the opening reads is repaired from a peer, or from member/snap/db") {
   for (const size_t members : {1, 3}) {
     Devices group(members);
     Machine& machine = group.victim();
@@ -143,9 +146,8 @@ TEST_CASE("bad device: a table block that only the opening reads is repaired fro
     }
     Devices::make_unreadable(machine, Devices::file_with(machine, ".ldb"), 5 * io::kFileBlockBytes);
     REQUIRE(datadir::survey(machine.config(), machine.disk(), base::RealClock(), nullptr).store.error.ok());
-    CHECK(start_with_repairs(group.cluster, machine).ok() == (members > 1));
-    CHECK(Devices::repairs_of(machine).total == (members > 1 ? 1 : 0));
-    if (members == 1) machine.disk().end_read_errors_for_test();
+    CHECK(start_with_repairs(group.cluster, machine).ok());
+    CHECK(Devices::repairs_of(machine).total == 1);
     group.check_all_survive_a_power_cut();
   }
 }

@@ -135,6 +135,8 @@ TEST_CASE("recovery: a store or a log from an earlier time is refused, and the r
     lone.power_cut();
     const FileContents current = lone.read_folder(dir);
     lone.replace_folder(dir, earlier);
+    // With member/snap/db, an earlier store would be replaced.
+    REQUIRE(lone.disk().unlink(lone.member_dir() + "/snap/db").ok());
     const Status refused = lone.boot();
     CHECK(refused.code() == base::Code::kDataLoss);
     CHECK_MESSAGE(refused.text().find(reason) != std::string_view::npos, refused.to_string());

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "datadir/data_dir.h"
+#include "datadir/member_database.h"
 #include "datadir/verdict.h"
 #include "member/replication/raft_driver.h"
 #include "mvcc/request.h"
@@ -66,6 +67,8 @@ class Dispute : public Three {
   void damage(Machine& machine) {
     if (machine.up()) machine.kill();
     lose_current_file(machine.disk(), machine.config().member_dir());
+    // A repair would bring the same data back from there.
+    REQUIRE(datadir::MemberDatabase(machine.disk(), machine.config().member_dir()).remove().ok());
     right_copies_.erase(&machine);
   }
 

@@ -12,6 +12,7 @@
 #include "datadir/upgrade.h"
 #include "io/disk_wrappers.h"
 #include "raft/types.h"
+#include "storage/bolt/appender.h"
 #include "storage/bolt/seal.h"
 #include "storage/damage.h"
 #include "storage/leveldb/leveldb_engine.h"
@@ -246,9 +247,9 @@ TEST_CASE("found store: a database replaces an unreadable store only if it is so
 
 void make_export(io::Disk& disk, const data::Content& rows) {
   data::make_database(disk, rows);
-  storage::bolt::Seal seal;
-  seal.add(data::database_of(rows));
-  REQUIRE(seal.write(*disk.open(cluster::Paths{"/data/member"}.database(), io::OpenMode::kReadWrite).value()).ok());
+  const std::string path = cluster::Paths{"/data/member"}.database();
+  const storage::bolt::Meta meta = storage::bolt::meta_with_checksum(disk, path).value();
+  REQUIRE(storage::bolt::Appender::open(disk.open(path, io::OpenMode::kReadWrite).value(), meta).value()->commit().ok());
 }
 
 void leave_probe(io::Disk& disk) { data::write_file(disk, cluster::Paths{"/data/member"}.probe(), ""); }

@@ -82,8 +82,8 @@ TEST_CASE("member database: only a large automatic export gives way, and never t
     size_t bytes;
     bool has_probe, has_interval, goes;
   };
-  for (const Row& row : {Row{"automatic", 2u << 20, true, false, true}, Row{"small", 1u << 20, true, false, false},
-                         Row{"Go's", 2u << 20, false, false, false}, Row{"an interval", 2u << 20, true, true, false}}) {
+  for (const Row& row : {Row{"automatic", 5u << 20, true, false, true}, Row{"small", 4u << 20, true, false, false},
+                         Row{"Go's", 5u << 20, false, false, false}, Row{"an interval", 5u << 20, true, true, false}}) {
     CAPTURE(row.rule);
     io::MemDisk disk;
     cluster::Config config = datadir::config_of_directory(data::kDataDir, "");

@@ -193,8 +193,10 @@ TEST_CASE("stopped member: a database that cannot be rewritten stays as it was")
   const std::unique_ptr<StoppedMember> member = open(disk);
   disk.set_capacity(used + 4096);
   CHECK(member->defragment().code() == Code::kResourceExhausted);
-  CHECK(member->set_storage_version("3.6.0").code() == Code::kResourceExhausted);
   CHECK(files_of(disk, "/data") == before);
   disk.set_capacity(io::MemDisk::kDefaultCapacityBytes);
+  disk.fail_sync_after(0);
+  CHECK_FALSE(member->set_storage_version("3.6.0").ok());
+  CHECK(member->meta("storageVersion").value() == "3.7.0");
   CHECK(member->set_storage_version("3.6.0").ok());
 }

@@ -1,39 +1,88 @@
-// A sealed file shows each change, and other files pass.
+// A sealed file shows each change of a page in use, and other files pass.
 #include "storage/bolt/seal.h"
 
 #include <doctest/doctest.h>
 
 #include <string>
 
-#include "base/rng.h"
+#include "base/bytes.h"
+#include "base/crc32c.h"
 #include "io/mem_disk.h"
+#include "storage/bolt/appender.h"
+#include "unit/stopped_data.h"
 
-TEST_CASE("seal: a changed byte and a lost end are found, and bytes behind the end do not count") {
-  constexpr size_t kBytes = 600'000, kSealAt = 8172, kSealEnd = 8192;
-  base::Rng rng(1);
-  std::string bytes(kBytes, '\0');
-  for (char& byte : bytes) byte = static_cast<char>(rng.below(256));
-  bytes.replace(kSealAt, kSealEnd - kSealAt, kSealEnd - kSealAt, '\0');
-  io::MemDisk disk;
-  const auto file = disk.open("db", io::OpenMode::kTruncate);
-  REQUIRE(file.ok());
-  REQUIRE((*file)->write_at(0, bytes).ok());
-  CHECK_FALSE(*storage::bolt::is_sealed(disk, "db"));
-  CHECK(storage::bolt::check_seal(disk, "db").ok());
+namespace seal_test {
+namespace {
 
-  storage::bolt::Seal seal;
-  seal.add(bytes.substr(0, 1000));
-  seal.add(bytes.substr(1000));
-  REQUIRE(seal.write(**file).ok());
-  CHECK(*storage::bolt::is_sealed(disk, "db"));
-  REQUIRE((*file)->write_at(kBytes, "a digest").ok());
-  CHECK(storage::bolt::check_seal(disk, "db").ok());
+namespace bolt = storage::bolt;
+namespace data = datadir::stopped_data;
 
-  for (const size_t at : {size_t{0}, kSealAt - 1, kSealEnd, kBytes / 2, kBytes - 1}) {
-    REQUIRE((*file)->write_at(at, std::string(1, static_cast<char>(bytes[at] ^ 1))).ok());
-    CHECK(storage::bolt::check_seal(disk, "db").code() == base::Code::kDataLoss);
-    REQUIRE((*file)->write_at(at, bytes.substr(at, 1)).ok());
-  }
-  REQUIRE((*file)->truncate(kBytes - 1).ok());
-  CHECK(storage::bolt::check_seal(disk, "db").code() == base::Code::kDataLoss);
+constexpr const char* kPath = "/db";
+constexpr size_t kPage = bolt::kWritePageBytes;
+
+std::string bytes_of(io::Disk& disk) { return io::read_file(disk, kPath, SIZE_MAX).value(); }
+
+bolt::Meta append(io::Disk& disk, const bolt::Meta& meta, const std::string& value) {
+  const auto appender = bolt::Appender::open(disk.open(kPath, io::OpenMode::kReadWrite).value(), meta).value();
+  appender->set("key", data::revision_key(100), value);
+  return appender->commit().value();
 }
+
+bool is_damaged(io::Disk& disk) { return bolt::check_seal(disk, kPath).code() == base::Code::kDataLoss; }
+
+TEST_CASE("seal: it covers the pages in use, and no others") {
+  io::MemDisk disk;
+  data::write_file(disk, kPath, data::database_of(data::content()));
+  CHECK_FALSE(*bolt::is_sealed(disk, kPath));
+  CHECK_FALSE(is_damaged(disk));
+  append(disk, append(disk, bolt::meta_with_checksum(disk, kPath).value(), "replaced"), "current");
+  CHECK(*bolt::is_sealed(disk, kPath));
+  CHECK_FALSE(is_damaged(disk));
+
+  // Go etcd writes to unused pages before its first meta.
+  disk.damage_for_test(kPath, bytes_of(disk).find("replaced"), 1);
+  CHECK_FALSE(is_damaged(disk));
+  disk.damage_for_test(kPath, bytes_of(disk).find("current"), 1);
+  CHECK(is_damaged(disk));
+}
+
+TEST_CASE("seal: a rotted row that is copied to a new page is still found") {
+  io::MemDisk disk;
+  data::write_file(disk, kPath, data::database_of(data::content()));
+  const bolt::Meta sealed = append(disk, bolt::meta_with_checksum(disk, kPath).value(), "first");
+  disk.damage_for_test(kPath, bytes_of(disk).rfind("value39"), 1);
+  append(disk, sealed, "second");
+  CHECK(is_damaged(disk));
+}
+
+TEST_CASE("seal: a commit without one makes the file another program's") {
+  io::MemDisk disk;
+  data::write_file(disk, kPath, data::database_of(data::content()));
+  bolt::Meta meta = append(disk, bolt::meta_with_checksum(disk, kPath).value(), "ours");
+  meta.checksum.reset();
+  append(disk, meta, "theirs");
+  CHECK_FALSE(*bolt::is_sealed(disk, kPath));
+  CHECK_FALSE(is_damaged(disk));
+}
+
+TEST_CASE("seal: that of release 9 is checked, also before the file is continued") {
+  std::string file = data::database_of(data::content()), seal(bolt::kSealMagic);
+  base::append_le64(seal, file.size());
+  bolt::append_le32(seal, base::crc32c(file));
+  file.replace(2 * kPage - seal.size(), seal.size(), seal);
+  io::MemDisk disk;
+  data::write_file(disk, kPath, file);
+  CHECK(*bolt::is_sealed(disk, kPath));
+  CHECK_FALSE(is_damaged(disk));
+
+  disk.damage_for_test(kPath, file.find("value7"), 1);
+  CHECK(is_damaged(disk));
+  CHECK(bolt::meta_with_checksum(disk, kPath).status().code() == base::Code::kDataLoss);
+  disk.damage_for_test(kPath, file.find("value7"), 1);
+  append(disk, bolt::meta_with_checksum(disk, kPath).value(), "later");
+  CHECK(*bolt::is_sealed(disk, kPath));
+  CHECK_FALSE(is_damaged(disk));
+}
+
+}  // namespace
+}  // namespace seal_test
