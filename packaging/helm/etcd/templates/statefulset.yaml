@@ -64,7 +64,9 @@ spec:
             - --name=$(POD_NAME)
             - --data-dir=/var/lib/etcd/data
             - --initial-cluster-state=auto
+            {{- if gt (int .Values.replicas) 1 }}
             - --db-file-interval=0
+            {{- end }}
             - --initial-cluster-token={{ $name }}.{{ .Release.Namespace }}
             - --listen-peer-urls={{ $peer }}://0.0.0.0:2380
             - --initial-advertise-peer-urls={{ $peer }}://$(POD_NAME).{{ $domain }}:2380

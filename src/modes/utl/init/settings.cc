@@ -88,7 +88,6 @@ Settings settings_of(const InitMember& member, const ClusterDescription& descrip
       {"listen-metrics-urls", yaml_quoted(member.listen_metrics_url())},
       {"initial-cluster-state", "'auto'"},
       {"rejoin-after-removal", "false"},
-      {"db-file-interval", "'0s'"},
       {"initial-cluster-token", yaml_quoted(token)},
       {"initial-cluster", yaml_quoted(absl::StrJoin(founders, ","))},
       {"client-transport-security.cert-file", "'server.crt'"},
@@ -104,6 +103,8 @@ Settings settings_of(const InitMember& member, const ClusterDescription& descrip
       // This CA signs only members, which may connect from other addresses than they advertise.
       {"peer-transport-security.skip-client-san-verification", "true"},
   };
+  // A sole member repairs itself from member/snap/db. The others have their peers.
+  if (description.members.size() > 1) settings["db-file-interval"] = "'0s'";
   overlay(description.settings, settings);
   const auto own = description.member_settings.find(member.name);
   if (own != description.member_settings.end()) overlay(own->second, settings);
