@@ -157,6 +157,7 @@ class Manual(ManualCase):
         self.put("rehearsed")
         self.assertIn("The switch is safe", self.run_shown("rehearse")[-1])
         member = self.hosts[1].folder / "data/member"
+        self.run_all(block("copy-database"))
         self.hosts[1].stop()
         (member / "snap/db").unlink()
         self.run_all(block("migrate"))
