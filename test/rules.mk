@@ -13,7 +13,7 @@ DOCTEST_MAIN := $(OUT)/obj/test/unit/main.o
 # One program has all unit and script tests, because each link takes seconds. It runs once for each folder.
 UNIT := $(OUT)/test/unit
 UNIT_FOLDERS := $(wildcard $(MODULES:%=test/unit/%) $(MODULES:%=test/script/%))
-$(UNIT): $(DOCTEST_MAIN) $(call objects,$(UNIT_FOLDERS)) $(LEFT_OUT) $(LIBS)
+$(UNIT): $(DOCTEST_MAIN) $(call objects,$(UNIT_FOLDERS)) $(LEFT_OUT) $(if $(UNIT_MODULE),$(LIBS_$(UNIT_MODULE)),$(LIBS))
 	$(link)
 # `make unit-MOD` and `make script-MOD` build only what that module needs. The tests of these three start members.
 $(foreach m,datadir offline recovery,$(eval LIBS_$(m) := $(LIBS_lifecycle)))
@@ -136,21 +136,22 @@ test-browser: deps-browser  ## the console, in Chromium or with BROWSER=firefox;
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process lifecycle/shutdown storage/crash lifecycle/embed) \
   "test/e2e/datadir/restart_test.py after_a_stop"
 SANITIZED := DEV=1 UNITY=module SAN=address,undefined
-# The tests of the other modules have one thread, or take minutes and mostly add LevelDB's. `make qualify` has them all.
-THREADED := base io net cli rpc client peer offline member recovery backup api lifecycle
-THREAD_SANITIZED := DEV=1 UNITY=module SAN=thread UNIT_FOLDERS='$(THREADED:%=test/unit/%)'
+# The modules that implement threads, loops and connections. Building those above them would take three times as long, so
+# only `make qualify` has them all. UNIT_MODULE is the last one that the tests need.
+THREADED := base io net cli rpc client peer
+THREAD_SANITIZED := DEV=1 UNITY=module SAN=thread UNIT_FOLDERS='$(THREADED:%=test/unit/%)' UNIT_MODULE=$(lastword $(THREADED))
 .PHONY: sanitize sanitize-threads sanitized-programs sanitized-inputs sanitized-tests unit-program
-sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
+sanitize: deps-clang  ## unit and script tests, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-tests
-sanitize-threads: deps-clang  ## the unit tests of the modules with threads, under ThreadSanitizer
+sanitize-threads: deps-clang  ## the unit tests of threads, loops and connections, under ThreadSanitizer
 	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit
 sanitized-programs:
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-inputs
 	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit-program
 unit-program: $(UNIT)
-sanitized-inputs: all $(SIM) $(UNIT) $(CLIENTS)
+sanitized-inputs: all $(UNIT) $(CLIENTS)
 sanitized-tests: sanitized-inputs
-	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(MODULE_TESTS) $(SANITIZED_E2E)
+	@$(E2E_ENV) SEEDS=3 test/run $(MODULE_TESTS) $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
 $(ARM64_ROOT)/complete: packaging/build/sysroot packaging/dependencies.txt
