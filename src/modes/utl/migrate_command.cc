@@ -81,16 +81,13 @@ Result<MinorVersion> version_of_store(const offline::StoppedMember& member) {
 
 // The oldest version that understands all entries after the last snapshot.
 Result<MinorVersion> oldest_wal_reader(io::Disk& disk, const std::string& dir) {
-  io::OverlayDisk overlay(disk);  // Opening a WAL may repair it.
-  const auto snapshots = storage::Wal::valid_snapshots(overlay, dir);
-  if (!snapshots.ok()) return snapshots.status();
-  const storage::WalSnapshot start = snapshots->empty() ? storage::WalSnapshot() : snapshots->back();
-  const auto wal = storage::Wal::open(overlay, dir, start.index, start.term);
+  io::OverlayDisk overlay(disk);  // The reader opens the segments for writing, and locks them.
+  const auto wal = storage::Wal::read_newest(overlay, dir, {});
   if (!wal.ok()) return wal.status();
   constexpr MinorVersion kVersionTestSince{3, 6};
   MinorVersion oldest = kOldest;
   etcdserverpb::InternalRaftRequest request;
-  for (const storage::WalEntry& entry : wal->second.entries) {
+  for (const storage::WalEntry& entry : wal->contents.entries) {
     if (entry.type != storage::kEntryNormal || entry.data == nullptr) continue;
     if (!request.ParseFromString(*entry.data) || !request.has_downgrade_version_test()) continue;
     const auto named = discovery::parse_minor_version(request.downgrade_version_test().ver());
