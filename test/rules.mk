@@ -132,7 +132,7 @@ test-browser: deps-browser  ## the console, in Chromium or with BROWSER=firefox;
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/run $(BROWSER_TESTS)
 
-# Members that start, stop and crash find the bugs of object lifetimes.
+# Members that start, stop and crash find the bugs of object lifetimes. `make qualify` runs all tests under ASan.
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process lifecycle/shutdown storage/crash lifecycle/embed) \
   "test/e2e/datadir/restart_test.py after_a_stop"
 SANITIZED := DEV=1 UNITY=module SAN=address,undefined
@@ -141,7 +141,7 @@ SANITIZED := DEV=1 UNITY=module SAN=address,undefined
 THREADED := base io net cli rpc client peer
 THREAD_SANITIZED := DEV=1 UNITY=module SAN=thread UNIT_FOLDERS='$(THREADED:%=test/unit/%)' UNIT_MODULE=$(lastword $(THREADED))
 .PHONY: sanitize sanitize-threads sanitized-programs sanitized-inputs sanitized-tests unit-program
-sanitize: deps-clang  ## unit and script tests, starts, stops and crashes under ASan and UBSan
+sanitize: deps-clang  ## starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-tests
 sanitize-threads: deps-clang  ## the unit tests of threads, loops and connections, under ThreadSanitizer
 	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit
@@ -149,9 +149,9 @@ sanitized-programs:
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-inputs
 	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit-program
 unit-program: $(UNIT)
-sanitized-inputs: all $(UNIT) $(CLIENTS)
+sanitized-inputs: all $(CLIENTS)
 sanitized-tests: sanitized-inputs
-	@$(E2E_ENV) SEEDS=3 test/run $(MODULE_TESTS) $(SANITIZED_E2E)
+	@$(E2E_ENV) test/run $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
 $(ARM64_ROOT)/complete: packaging/build/sysroot packaging/dependencies.txt
