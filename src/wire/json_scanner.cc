@@ -5,6 +5,8 @@
 // at bad UTF-8 and lone surrogates, for which etcd has other errors.
 #include "wire/json_scanner.h"
 
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <array>
 
@@ -45,8 +47,7 @@ constexpr std::string_view kSpace = " \t\r\n", kDigit = base::kDecimalDigits, kN
 constexpr std::string_view kHexDigit = "0123456789abcdefABCDEF";
 constexpr std::string_view kNoValue = "looking for beginning of value";
 constexpr std::string_view kNoKey = "looking for beginning of object key string";
-constexpr std::string_view kNoHex = "in \\u hexadecimal character escape";
-constexpr std::string_view kNoExponent = "in exponent of numeric literal";
+constexpr std::string_view kInString = "in string", kInNumber = "in numeric literal";
 
 // clang-format off
 constexpr Rule kRules[kStates] = {
@@ -59,21 +60,21 @@ constexpr Rule kRules[kStates] = {
     {kKeyRead,      {{kSpace, kKeyRead}, {":", kValue}}, "after object key"},
     {kMemberRead,   {{kSpace, kMemberRead}, {",", kKey}, {"}", kClose}}, "after object key:value pair"},
 
-    {kText,         {{"\"", kLastByte}, {"\\", kEscape}}, "in string literal", kText},
-    {kEscape,       {{"\"\\/bfnrt", kText}, {"u", kHex1}}, "in string escape code"},
-    {kHex1,         {{kHexDigit, kHex2}}, kNoHex},
-    {kHex2,         {{kHexDigit, kHex3}}, kNoHex},
-    {kHex3,         {{kHexDigit, kHex4}}, kNoHex},
-    {kHex4,         {{kHexDigit, kText}}, kNoHex},
+    {kText,         {{"\"", kLastByte}, {"\\", kEscape}}, kInString, kText},
+    {kEscape,       {{"\"\\/bfnrt", kText}, {"u", kHex1}}, kInString},
+    {kHex1,         {{kHexDigit, kHex2}}, kInString},
+    {kHex2,         {{kHexDigit, kHex3}}, kInString},
+    {kHex3,         {{kHexDigit, kHex4}}, kInString},
+    {kHex4,         {{kHexDigit, kText}}, kInString},
 
-    {kMinus,        {{"0", kWhole}, {kNonZero, kWholeDigits}}, "in numeric literal"},
+    {kMinus,        {{"0", kWhole}, {kNonZero, kWholeDigits}}, kInNumber},
     {kMantissa,     {{"eE", kExponentMark}}, "", kPastNumber},
     {kWhole,        {{".", kPoint}}, "", kMantissa},
     {kWholeDigits,  {{kDigit, kWholeDigits}}, "", kWhole},
-    {kPoint,        {{kDigit, kFraction}}, "after decimal point in numeric literal"},
+    {kPoint,        {{kDigit, kFraction}}, kInNumber},
     {kFraction,     {{kDigit, kFraction}}, "", kMantissa},
-    {kExponentSign, {{kDigit, kExponent}}, kNoExponent},
-    {kExponentMark, {{"+-", kExponentSign}}, kNoExponent, kExponentSign},
+    {kExponentSign, {{kDigit, kExponent}}, kInNumber},
+    {kExponentMark, {{"+-", kExponentSign}}, kInNumber, kExponentSign},
     {kExponent,     {{kDigit, kExponent}}, "", kPastNumber},
 
     {kT,            {{"r", kTr}},       "in literal true (expecting 'r')"},
@@ -105,6 +106,23 @@ constexpr auto kTransitions = [] {
 }();
 
 }  // namespace json_grammar
+
+// The first character of `rest`.
+std::string shown_character(std::string_view rest) {
+  const char byte = rest.front();
+  const base::Rune rune = base::decode_rune(rest);
+  const std::string quoted = base::flags::quote(rest.substr(0, rune.valid ? rune.bytes : 1));
+  return "'" + (byte == '"' ? "\"" : byte == '\'' ? "\\'" : quoted.substr(1, quoted.size() - 2)) + "'";
+}
+
+// The escape that has begun with `read`, as far as `rest` has it.
+std::string shown_escape(const std::string& read, std::string_view rest) {
+  constexpr size_t kHexEscapeBytes = 6;
+  const std::string text = read + std::string(rest.substr(0, read.size() == 1 ? 1 : kHexEscapeBytes - read.size()));
+  const bool is_plain = std::ranges::all_of(text, [](char byte) { return absl::ascii_isgraph(byte) && byte != '`'; });
+  return is_plain ? "`" + text + "`" : base::flags::quote(text);
+}
+
 }  // namespace
 
 JsonScanner::Got JsonScanner::scan(std::string_view* input) {
@@ -121,9 +139,12 @@ JsonScanner::Got JsonScanner::scan(std::string_view* input) {
     if (step != kPastNumber) ++at;
     switch (step) {
       case kRefuse:
-        return refuse({at - 1, end}, json_grammar::kRules[state_].error);
+        return refuse({at - 1, end});
       case kOpen:
-        if (containers_.size() == kJsonDepthMax) return refuse({at - 1, end}, "exceeded max depth");
+        if (containers_.size() == kJsonDepthMax) {
+          error_ = "exceeded max depth";
+          return Got::kError;
+        }
         containers_ += byte;
         state_ = byte == '[' ? kFirstItem : kFirstKey;
         break;
@@ -144,6 +165,15 @@ JsonScanner::Got JsonScanner::scan(std::string_view* input) {
         state_ = in_key_ ? kKeyRead : containers_.back() == '[' ? kItemRead : kMemberRead;
         in_key_ = false;
         break;
+      case kEscape:
+        escape_.clear();
+        [[fallthrough]];
+      case kHex1:
+      case kHex2:
+      case kHex3:
+      case kHex4:
+        escape_ += byte;
+        [[fallthrough]];
       default:
         state_ = step;
     }
@@ -167,13 +197,11 @@ bool JsonScanner::inside() const { return state_ != json_grammar::kValue || !con
 
 const std::string& JsonScanner::error() const { return error_; }
 
-// Names the first character of `rest`, as Go 1.27 does.
-JsonScanner::Got JsonScanner::refuse(std::string_view rest, std::string_view why) {
-  const char byte = rest.front();
-  const base::Rune rune = base::decode_rune(rest);
-  const std::string quoted = base::flags::quote(rest.substr(0, rune.valid ? rune.bytes : 1));
-  const std::string shown = byte == '"' ? "\"" : byte == '\'' ? "\\'" : quoted.substr(1, quoted.size() - 2);
-  error_ = "invalid character '" + shown + "' " + std::string(why);
+// In the words of Go 1.27.
+JsonScanner::Got JsonScanner::refuse(std::string_view rest) {
+  const bool is_escape = state_ >= json_grammar::kEscape && state_ <= json_grammar::kHex4;
+  error_ = is_escape ? "invalid escape sequence " + shown_escape(escape_, rest) : "invalid character " + shown_character(rest);
+  error_ += " " + std::string(json_grammar::kRules[state_].error);
   return Got::kError;
 }
 

@@ -26,11 +26,12 @@ class JsonScanner {
   const std::string& error() const;
 
  private:
-  Got refuse(std::string_view rest, std::string_view why);
+  Got refuse(std::string_view rest);
 
   uint8_t state_ = 0;       // of the automaton in json_scanner.cc
   bool in_key_ = false;     // the current string is an object's key
   std::string containers_;  // the brackets that are open
+  std::string escape_;      // the last one in a string, as far as it was read
   std::string error_;
 };
 

@@ -55,12 +55,13 @@ TEST_CASE("json: where documents end, and etcd's words for what is none") {
                          Row{"{\"a\":1;", "invalid character ';' after object key:value pair"},
                          Row{"[1 2", "invalid character '2' after array element"},
                          Row{"trux", "invalid character 'x' in literal true (expecting 'e')"},
-                         Row{"\"\n\"", "invalid character '\\n' in string literal"},
-                         Row{"\"\\q\"", "invalid character 'q' in string escape code"},
-                         Row{"\"\\u12g", "invalid character 'g' in \\u hexadecimal character escape"},
+                         Row{"\"\n\"", "invalid character '\\n' in string"},
+                         Row{"\"\\q\"", "invalid escape sequence `\\q` in string"},
+                         Row{"\"\\n\\\t", "invalid escape sequence \"\\\\\\t\" in string"},
+                         Row{"\"\\u12g", "invalid escape sequence `\\u12g` in string"},
                          Row{"-x", "invalid character 'x' in numeric literal"},
-                         Row{"1.x", "invalid character 'x' after decimal point in numeric literal"},
-                         Row{"1ex", "invalid character 'x' in exponent of numeric literal"},
+                         Row{"1.x", "invalid character 'x' in numeric literal"},
+                         Row{"1ex", "invalid character 'x' in numeric literal"},
                          Row{"'", "invalid character '\\'' looking for beginning of value"},
                          Row{"\xff", "invalid character '\\xff' looking for beginning of value"}}) {
     for (const size_t piece : {size_t{1}, size_t{1000}}) {
