@@ -181,10 +181,12 @@ TEST_CASE("scrub: it finds a damaged value that no client reads, and a damaged l
 
 // Each member scrubs its store, and notes when it would close for a repair.
 struct ScrubbingGroup : RepairGroup {
-  ScrubbingGroup() {
+  // Without the database file, only a peer can repair a value.
+  explicit ScrubbingGroup(bool keeps_database_file = false) {
     for (const auto& machine : cluster.machines()) {
       machine->kill();
       machine->next_config().scrub_interval = 2s;
+      if (!keeps_database_file) machine->next_config().set_explicitly.insert("db-file-interval");
     }
     bring_back();
     put_keys(20);
@@ -234,6 +236,21 @@ TEST_CASE("repair: damaged members serve on and store nothing, until one of them
   CHECK_FALSE(ScrubbingGroup::is_damaged(cured));
   CHECK(group.cluster.leader() == &cured);
   CHECK((group.closed.size() == 2 && !group.closed.contains(&cured)));
+}
+
+TEST_CASE("repair: if all members have a damaged value, a database file ends the wait for a sound peer") {
+  ScrubbingGroup group(/*keeps_database_file=*/true);
+  const auto repairs = [](Machine& machine) { return machine.node().components().repair.past().total; };
+  std::map<Machine*, uint64_t> before;
+  for (const auto& machine : group.cluster.machines()) {
+    before[machine.get()] = repairs(*machine);
+    ScrubbingGroup::flip_a_bit(*machine);
+  }
+  group.cluster.world().run_for(30s);
+  // A member that finds its damage late takes the store of one that has repaired itself.
+  for (const auto& [machine, count] : before) CHECK(repairs(*machine) == count + (group.closed.contains(machine) ? 0 : 1));
+  CHECK(group.closed.size() <= 1);
+  group.check_all_have_the_keys();
 }
 
 TEST_CASE("repair: a finding ends when the bytes are right again, on all members at once") {
