@@ -115,7 +115,8 @@ Status configure_resolver() {
   if (res_init() != 0) return Status(Code::kUnavailable, "read /etc/resolv.conf: " + errno_text(errno));
   // As Go, with its switch for name servers that refuse EDNS0. Without EDNS0, an answer of more than 512 bytes needs TCP.
   const char* const go_settings = std::getenv("GODEBUG");
-  if (go_settings == nullptr || !std::string_view(go_settings).contains("netedns0=0")) _res.options |= RES_USE_EDNS0;
+  _res.options |= RES_USE_EDNS0;
+  if (go_settings != nullptr && std::string_view(go_settings).contains("netedns0=0")) _res.options &= ~RES_USE_EDNS0;
   const char* const servers = std::getenv("ETCD_DNS_SERVERS");
   if (servers == nullptr || *servers == '\0') return {};
   Status malformed(Code::kInvalidArgument, std::string("ETCD_DNS_SERVERS: not a list of IPv4 address:port: ") + servers);

@@ -110,7 +110,7 @@ class OldNameServer(Processes):
     def test_the_switch_of_go_turns_edns_off(self):
         with WithoutEdns(hosts={"etcd.example.test": ["127.0.0.1"]}) as dns, harness.Member() as member:
             harness.ctl("put", "key", "value", endpoint=member.client_url.replace("127.0.0.1", "etcd.example.test"),
-                        environment={"ETCD_DNS_SERVERS": dns.address, "GODEBUG": "netedns0=0"})
+                        environment={"ETCD_DNS_SERVERS": dns.address, "GODEBUG": "netedns0=0", "RES_OPTIONS": "edns0"})
 
 
 @unittest.skipUnless(IS_ISOLATED, "needs mount and network namespaces")
