@@ -18,7 +18,9 @@ cluster::Config DetachedNode::config_for(cluster::Config config, const std::stri
   config.quota_backend_bytes = -1;
   config.snapshot_count = std::numeric_limits<uint64_t>::max();
   config.warning_apply_duration = std::chrono::hours(1);
-  config.set_explicitly.insert("db-file-interval");  // as 0: nobody looks for member/snap/db here
+  // Nobody looks for member/snap/db here, and the folder may be in memory.
+  config.db_file_interval = {};
+  config.set_explicitly.insert("db-file-interval");
   return config;
 }
 

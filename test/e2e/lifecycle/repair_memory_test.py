@@ -94,7 +94,7 @@ class Repairs(unittest.TestCase):
         self.check_repaired(member, "its own store")
 
     def test_stores_from_a_peer_that_lags_and_from_one_that_does_not(self):
-        cluster = self.start(3)
+        cluster = self.start(3, "--db-file-interval=1m")  # The member that applies the entries must write no such file.
         lagging, *others = cluster.members
         cluster.put("first", "write")
         cluster.wait_for_equal_hashes()
