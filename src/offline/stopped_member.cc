@@ -19,7 +19,9 @@
 #include "datadir/upgrade.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
+#include "mvcc/compaction_task.h"
 #include "mvcc/hash_task.h"
+#include "mvcc/index/store_image.h"
 #include "mvcc/store.h"
 #include "offline/downgrade_snapshot.h"
 #include "storage/backend.h"
@@ -74,6 +76,22 @@ Result<mvcc::KeyHash> hash_of_rows(storage::Engine& rows, int64_t revision) {
   if (task.status().ok()) return task.result();
   // etcdutl prints the store's error without the "etcdserver: " prefix of the API.
   return Status(task.status().code(), std::string(wire::without_server_prefix(task.status().text())));
+}
+
+// A stop interrupts a compaction, and a store that was restored from member/snap/db has not begun its last one.
+Status finish_compaction(storage::Engine& rows) {
+  storage::Backend backend(rows);
+  const auto scheduled = storage::read_row(backend, Bucket::kMeta, mvcc::kScheduledCompactRow);
+  const auto finished = scheduled.ok() ? storage::read_row(backend, Bucket::kMeta, mvcc::kFinishedCompactRow) : scheduled;
+  if (!finished.ok() || *finished == *scheduled) return finished.status();
+  mvcc::Store store(backend);
+  if (Status recovered = store.recover(); !recovered.ok()) return recovered;
+  const std::unique_ptr<mvcc::CompactionTask> task = store.next_compaction();
+  if (task == nullptr) return {};
+  do {
+    if (task->wants_read()) task->read();
+  } while (!task->step() && task->status().ok());
+  return task->status().ok() ? backend.commit_now() : task->status();
 }
 
 }  // namespace
@@ -229,6 +247,7 @@ uint64_t StoppedMember::store_bytes() const {
 }
 
 Status StoppedMember::rewrite_store(const datadir::Progress& progress) {
+  if (Status finished = check_installation().ok() ? finish_compaction(*engine_) : Status(); !finished.ok()) return finished;
   const uint64_t total = engine_->size_bytes();
   engine_->mark_value_garbage();
   Status done = engine_->compact("", "");
@@ -270,11 +289,16 @@ Status StoppedMember::erase_copies() {
   const datadir::Marks marks = datadir::Markers(disk_, config.member_dir()).read();
   const bool is_trusted =
       marks.error.ok() && !marks.store.is_copy && !marks.store.dispute && !marks.store.divergence && entries_not_applied().ok();
-  if (done.ok() && is_trusted) {
-    const datadir::MemberDatabase database = member_database();
-    const bool had_database = disk_.stat(database.path()).ok();
-    (void)database.settle(*engine_, datadir::ExportMode::kAutomatic);
-    if (had_database) done = write_new_database(nullptr);
+  if (done.ok() && disk_.stat(database_path()).ok()) {
+    // A file that has followed the store holds nothing else, whatever is in doubt about the store.
+    const Result<bool> is_replaceable = is_trusted ? true : datadir::is_earlier_state(disk_, database_path(), *engine_);
+    if (is_replaceable.ok() && *is_replaceable) {
+      const bool may_be_served = marks.error.ok() && !marks.store.divergence;
+      (void)member_database().settle(*engine_, may_be_served ? datadir::ExportMode::kAutomatic : datadir::ExportMode::kOff);
+      if (may_be_served) done = write_new_database(nullptr);
+    } else {
+      base::log::warn("keeping old data, which may hold deleted values", {{"path", database_path()}, base::log::shown()});
+    }
   }
   if (done.ok() && is_trusted) done = datadir::remove_copies(disk_, datadir::find_own_copies(config, disk_));
   for (const datadir::OldData& kept : datadir::find_old_data(config, disk_)) {

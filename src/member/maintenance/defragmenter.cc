@@ -131,6 +131,11 @@ void Defragmenter::next() {
 void Defragmenter::on_slice() {
   if (!status_.ok()) base::fatal("store: the state of the disk is unknown after a failed write: " + status_.to_string());
   if (stopped_) return;
+  // After each step, because a repair may end the damage once its file has been passed over.
+  if (erased_.ok() && parts_.has_damage()) {
+    erased_ =
+        Status(base::Code::kDataLoss, "the store is damaged, so files with compacted values may remain; run `etcdctl doctor`");
+  }
   if (!more_ && lacks_space_) {
     const Status error(base::Code::kResourceExhausted, "no space left on device: defragmentation needs " +
                                                            base::size_text(kDefragmentFreeBytesMin) +
@@ -140,8 +145,14 @@ void Defragmenter::on_slice() {
   }
   if (!more_ && served_.empty()) return finish();
   if (!more_ && !has_dropped_rows()) return erase_copies();
-  if (!more_) return remove_old_files(environment_.loop.clock().now() + kOldReadersPatience, [this] { erase_copies(); });
-  environment_.loop.after(kDefragmentPause, [this] { next(); });
+  if (more_) {
+    environment_.loop.after(kDefragmentPause, [this] { next(); });
+    return;
+  }
+  // A compaction that has begun meanwhile reads the old files too. Unlike a client, it is certain to end.
+  parts_.when_compacted([this](const Status&) {
+    if (!stopped_) remove_old_files(environment_.loop.clock().now() + kOldReadersPatience, [this] { erase_copies(); });
+  });
 }
 
 // Calls `done`, if any, by `patience_until`, and goes on until the last old reader has ended.
@@ -169,9 +180,10 @@ void Defragmenter::remove_old_files(base::Instant patience_until, std::function<
         }
         if (outcome->is_read) {
           if (is_due) {
-            erased_ =
-                Status(base::Code::kAborted, "a long read keeps files with compacted values; they are deleted when it ends");
-            base::log::warn(erased_.text());
+            const Status kept(base::Code::kAborted,
+                              "a long read keeps files with compacted values; they are deleted when it ends");
+            base::log::warn(kept.text());
+            if (erased_.ok()) erased_ = kept;
           }
           environment_.loop.cancel(readers_timer_);
           readers_timer_ = environment_.loop.after(kLatePause, [this] { remove_old_files({}, nullptr); });
@@ -184,10 +196,6 @@ void Defragmenter::erase_copies() {
   const auto erase_copies = [this] {
     if (stopped_) return;
     parts_.erase_copies([this] {
-      if (erased_.ok() && parts_.has_damage()) {
-        erased_ = Status(base::Code::kDataLoss,
-                         "the store is damaged, so files with compacted values may remain; run `etcdctl doctor`");
-      }
       if (erased_.ok()) erased_drops_ = drops_;
       if (!stopped_) finish();
     });

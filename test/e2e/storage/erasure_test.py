@@ -9,10 +9,12 @@ import unittest
 import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
+from harness.large_store import put_keys
+from harness.lineages import restore
 from harness.raw_grpc import Connection
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, contents, copy_over, doctor, fill, put, set_aside, stop, store_of, wait_for_line,
-                                  wait_until_repaired)
+from harness.store_damage import (DAMAGES, contents, copy_over, damage_value, doctor, fill, put, set_aside, stop, store_of,
+                                  wait_for_line, wait_until_idle, wait_until_repaired)
 
 SIZES = {"in a row": 0, "in a value file": 5000}  # of the padding
 PATIENT = "--command-timeout=60s"
@@ -92,7 +94,7 @@ class OneMember(ErasureCase):
         self.check_defragmentation(lambda member, secrets: defrag_online(member))
 
     def test_the_database_that_a_restore_leaves(self):
-        def restore(member, secrets):
+        def restore_snapshot(member, secrets):
             member.ctl("snapshot", "save", member.root / "saved.db")
             member.stop()
             shutil.rmtree(member.data_dir)
@@ -100,7 +102,7 @@ class OneMember(ErasureCase):
                        f"--initial-cluster=default={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
             self.assertEqual(done.returncode, 0, done.stderr)
             member.start()
-        self.check_defragmentation(restore)
+        self.check_defragmentation(restore_snapshot)
 
     @harness.only_ours("Copies of the store")
     def test_the_database_file_and_the_one_for_the_way_back(self):
@@ -145,6 +147,67 @@ class OneMember(ErasureCase):
                 self.assertNotEqual(files_with(member.data_dir, *secrets), [])
             wait_until("the old files to go", lambda: not files_with(member.data_dir, *secrets))
             defrag_online(member)
+
+    @harness.only_ours("A copy at member/snap/db")
+    def test_a_restored_copy_of_the_database_file_before_its_first_start(self):
+        with Member() as member:
+            secrets = plant(member)
+            delete_and_compact(member)
+            expected = contents(member), member.hash()
+            member.stop()
+            copy = shutil.copy(member.data_dir / "member/snap/db", member.root)
+            shutil.rmtree(member.data_dir)
+            restore(member, copy, flags=["--skip-hash-check"])
+            self.assertNotEqual(files_with(store_of(member), *secrets), [])
+            self.assertEqual(utl("defrag", "--data-dir", member.data_dir).returncode, 0)
+            self.check_is_erased(member, secrets)
+            self.assertEqual((contents(member.start()), member.hash()), expected)
+
+    @harness.only_ours("A copy at member/snap/db")
+    def test_the_database_file_of_a_member_whose_log_is_not_named(self):
+        member = Member()
+        member.flags.append(f"--wal-dir={member.root / 'wal'}")
+        with member:
+            secrets = plant(member)
+            delete_and_compact(member)
+            expected = contents(member)
+            defrag_offline(member)
+            self.check_is_erased(member, secrets)
+            self.assertEqual(contents(member.start()), expected)
+
+    @harness.only_ours("Copies of the store")
+    def test_a_value_file_that_is_repaired_after_the_defragmentation_has_passed_it(self):
+        with Member("--db-file-interval=0") as member:
+            live = os.urandom(3000)
+            self.assertTrue(put(member, b"live", live))
+            secrets = plant(member)
+            put_keys(member, 3000)
+            delete_and_compact(member)
+            wait_until_idle(member)
+            with Connection(member.client_url) as reader:  # holds up the end of the defragmentation
+                reader.start("/etcdserverpb.Maintenance/Snapshot", b"")
+                wait_for_line(member, "sending database snapshot")
+                wait_until_idle(member)
+                damage_value(member, live)
+                defrag = subprocess.Popen([harness.CTL, f"--endpoints={member.client_url}", "defrag", PATIENT],
+                                          stderr=subprocess.PIPE, text=True)
+                wait_until("the repair", (member.data_dir / "member/repairs.json").exists)
+                wait_until("the finding to end", lambda: ("damaged", member.name) not in doctor(member))
+            self.assertIn("the store is damaged", defrag.communicate()[1])
+            defrag_online(member)
+            self.check_is_erased(member, secrets)
+
+    def test_a_slow_compaction_that_begins_meanwhile_is_no_long_read(self):
+        with Member("--compaction-batch-limit=100", "--compaction-sleep-interval=100ms") as member:
+            for _ in range(2):
+                put_keys(member, 2000)
+            for i in range(20):
+                self.assertTrue(put(member, b"large%d" % i, os.urandom(1_000_000)))
+            revision = member.status()["header"]["revision"]
+            with subprocess.Popen([harness.CTL, f"--endpoints={member.client_url}", "defrag", PATIENT]) as defrag:
+                wait_for_line(member, "starting defragment")
+                member.ctl("compact", revision)
+            self.assertEqual(defrag.returncode, 0)
 
     @harness.only_ours("A copy at member/snap/db")
     def test_a_disk_without_room_for_a_second_database_file(self):
