@@ -22,6 +22,7 @@ DatabaseKeeper::State DatabaseKeeper::state() const {
   return {.has_file = file_ != nullptr,
           .is_rewriting = next_ != nullptr,
           .has_old_file = has_old_file(),
+          .is_disk_short = file_ != nullptr && !database_.check_room(mode_, file_->size_bytes()).ok(),
           .file_bytes = file_ != nullptr ? file_->size_bytes() : 0,
           .other_bytes = file_ != nullptr ? file_->other_bytes() : 0,
           .error = error_};
@@ -45,6 +46,10 @@ void DatabaseKeeper::open(uint64_t live_bytes) {
   if (has_old_file()) {
     base::log::info("cannot continue the database file; writing a new one", {{"path", database_.path()}, {"error", continued}});
   }
+  replace(live_bytes);
+}
+
+void DatabaseKeeper::replace(uint64_t live_bytes) {
   if (has_old_file() || live_bytes <= kWrittenAtOpenBytesMax) {
     begin_rewrite(live_bytes);
     step_rewrite(UINT64_MAX);

@@ -23,6 +23,7 @@ class DatabaseKeeper {
   struct State {
     bool has_file = false, is_rewriting = false;
     bool has_old_file = false;                 // one that is not followed, and could not or must not be deleted
+    bool is_disk_short = false;                // a second file of this size would not fit
     uint64_t file_bytes = 0, other_bytes = 0;  // see DatabaseFollower
     base::Status error;                        // why there is no file, or why the last rewrite has failed
   };
@@ -35,6 +36,8 @@ class DatabaseKeeper {
   // that takes little time. The exception is a store that cannot be read: the old file stays, because a repair may need it.
   // `live_bytes`, here and below: about the size of a new file. REQUIRES: MemberDatabase::settle().
   void open(uint64_t live_bytes);
+  // Like open(), for a file that must not be continued.
+  void replace(uint64_t live_bytes);
   // The store has taken `commit`. Readers of the file see it after publish().
   void follow(const storage::Commit& commit);
   // Also notices a file that was deleted or replaced.

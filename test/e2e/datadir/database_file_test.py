@@ -184,6 +184,24 @@ class Room(unittest.TestCase):
         member.stop()
         self.assertEqual(len(restored_contents(copy_of(member))), count)
 
+    def test_with_an_interval_the_file_is_rewritten_while_there_is_room_for_that(self):
+        member = Member("--db-file-interval=1m")
+        self.addCleanup(member.remove)
+        member.flags.append(f"--wal-dir={member.root / 'wal'}")
+        small_disk(self, member.data_dir, "200m")
+        member.start()
+        for number in range(40):
+            self.assertTrue(put(member, b"key-%d" % number, os.urandom(1_000_000)))
+        wait_until_idle(member)
+        first = self.enterContext(open(database_of(member), "rb"))
+        for number in range(30):  # less than half of the file becomes garbage
+            self.assertTrue(put(member, b"key-%d" % number, os.urandom(1_000_000)))
+            member.ctl("compact", "--physical", member.status()["header"]["revision"])
+            if os.fstat(first.fileno()).st_nlink == 0:
+                break
+        wait_until("a new file", lambda: os.fstat(first.fileno()).st_nlink == 0)
+        self.assertEqual(member.ctl("alarm", "list").stdout, "")
+
 
 if __name__ == "__main__":
     harness.main(at_a_time=3, only_ours="A copy at member/snap/db")

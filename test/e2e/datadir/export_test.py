@@ -84,13 +84,15 @@ class Export(unittest.TestCase):
             self.assertEqual(contents(member.start()), {b"key": b"value"})
             self.assertEqual(utl("snapshot", "status", database_of(member)).returncode, 0)
 
-    def test_a_rotted_one_is_replaced_and_not_kept(self):
+    def test_a_rotted_one_is_replaced_before_the_member_is_ready(self):
         with Member() as member:
             self.assertTrue(put(member, b"key", b"a secret value"))
+            for number in range(20):  # so that a new file takes a while
+                self.assertTrue(put(member, b"%d" % number, os.urandom(1_000_000)))
             member.stop()
             rot_database(member, b"a secret value")
             member.start()
-            wait_until("a sound export", lambda: utl("snapshot", "status", database_of(member)).returncode == 0)
+            self.assertEqual(utl("snapshot", "status", shutil.copy(database_of(member), member.root)).returncode, 0)
             self.assertEqual(list(database_of(member).parent.glob("db.*")), [])
 
     def test_it_gives_way_before_the_alarm(self):
