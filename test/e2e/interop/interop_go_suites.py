@@ -27,9 +27,9 @@ class GoSuites(unittest.TestCase):
         BUILD.mkdir(parents=True, exist_ok=True)
         self.member = self.enterContext(harness.Member())
 
-    def check_suite(self, program, required_test, **environment):
+    def check_suite(self, program, required_test, cwd=BUILD, **environment):
         """Runs a Go test program. `required_test` shows that the tests that need a server were not skipped."""
-        done = subprocess.run([program, "-test.v", "-test.timeout=20m"], cwd=BUILD, env={**os.environ, **environment},
+        done = subprocess.run([program, "-test.v", "-test.timeout=20m"], cwd=cwd, env={**os.environ, **environment},
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         self.assertEqual(done.returncode, 0, done.stdout)
         passed = re.findall(r"--- PASS: (\S+)", done.stdout)
@@ -49,7 +49,7 @@ class GoSuites(unittest.TestCase):
         program = BUILD / "cilium.test"
         address = f"-ldflags=-X {CILIUM}/pkg/kvstore.etcdDummyAddress={self.member.client_url}"
         go("test", "-mod=readonly", "-vet=off", address, "-c", "-o", program, "./pkg/kvstore", cwd=source)
-        self.check_suite(program, "TestListAndWatch", INTEGRATION_TESTS="true")
+        self.check_suite(program, "TestListAndWatch", cwd=Path(source, "pkg/kvstore"), INTEGRATION_TESTS="true")
 
 
 if __name__ == "__main__":

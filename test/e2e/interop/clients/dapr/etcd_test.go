@@ -12,7 +12,9 @@ import (
 )
 
 func run(t *testing.T, name string, store state.Store) {
-	config, err := conformance.NewTestConfig(name, []string{"transaction", "etag", "first-write", "ttl"}, nil)
+	// As in Dapr's own configuration for these components, whose ETags are numbers.
+	operations := []string{"transaction", "etag", "first-write", "ttl", "actorStateStore", "keyslike"}
+	config, err := conformance.NewTestConfig(name, operations, map[string]any{"badEtag": "9999999"})
 	if err != nil {
 		t.Fatal(err)
 	}
