@@ -46,10 +46,6 @@ void DatabaseKeeper::open(uint64_t live_bytes) {
   if (has_old_file()) {
     base::log::info("cannot continue the database file; writing a new one", {{"path", database_.path()}, {"error", continued}});
   }
-  replace(live_bytes);
-}
-
-void DatabaseKeeper::replace(uint64_t live_bytes) {
   if (has_old_file() || live_bytes <= kWrittenAtOpenBytesMax) {
     begin_rewrite(live_bytes);
     step_rewrite(UINT64_MAX);

@@ -36,8 +36,6 @@ class DatabaseKeeper {
   // that takes little time. The exception is a store that cannot be read: the old file stays, because a repair may need it.
   // `live_bytes`, here and below: about the size of a new file. REQUIRES: MemberDatabase::settle().
   void open(uint64_t live_bytes);
-  // Like open(), for a file that must not be continued.
-  void replace(uint64_t live_bytes);
   // The store has taken `commit`. Readers of the file see it after publish().
   void follow(const storage::Commit& commit);
   // Also notices a file that was deleted or replaced.

@@ -41,13 +41,15 @@ DatabaseMirror::DatabaseMirror(Parts parts)
 void DatabaseMirror::open(bool is_imported) {
   io::Disk& disk = parts_.environment.files;
   const datadir::ExportMode mode = datadir::export_mode(parts_.config);
-  const base::Status sound = datadir::MemberDatabase(disk, parts_.config.member_dir()).settle(parts_.engine, mode, is_imported);
+  is_rotted_ = !datadir::MemberDatabase(disk, parts_.config.member_dir()).settle(parts_.engine, mode, is_imported).ok();
   if (mode == datadir::ExportMode::kOff) return;
   keeper_ = std::make_unique<datadir::DatabaseKeeper>(disk, parts_.config.member_dir(), mode, parts_.engine);
-  if (parts_.has_diverged()) {
-    keeper_->remove(errors::diverged());
-  } else {
-    sound.ok() ? keeper_->open(live_bytes()) : keeper_->replace(live_bytes());
+  parts_.has_diverged() ? keeper_->remove(errors::diverged()) : keeper_->open(live_bytes());
+  if (is_rotted_ && keeper_->state().has_file) {
+    // If this fails, the file stays and is followed, because its sound values may have to repair the store.
+    keeper_->begin_rewrite(live_bytes());
+    keeper_->step_rewrite(UINT64_MAX);
+    is_rotted_ = !keeper_->state().error.ok();
   }
   published_ = parts_.commits.durable_index();
   check_at_ = now() + kFileCheckPause;
@@ -71,6 +73,7 @@ void DatabaseMirror::on_committed(base::Index index, base::Term term) {
 void DatabaseMirror::on_installed() {
   if (keeper_ == nullptr) return;
   unpublished_.reset();
+  is_rotted_ = false;
   for (const Done& done : std::exchange(erasers_, {})) done(errors::leader_changed());
   submit([this, bytes = live_bytes()] { keeper_->open(bytes); },
          [this, index = parts_.commits.durable_index()] { published_ = index; });
@@ -145,18 +148,20 @@ void DatabaseMirror::on_state(datadir::DatabaseKeeper::State state) {
   if (is_lost && !was_changed_by_tool) retry_at_ = now() + kFileCheckPause;
   if (has_rewrite_ended) {
     rewrite_from_.reset();
+    is_rotted_ = is_rotted_ && !state_.error.ok();
     if (!state_.error.ok()) retry_at_ = now() + std::max(kFileCheckPause, (now() - rewrite_began_) * kFailedRewriteDivisor);
     if (!state_.error.ok() && state_.has_file) base::log::warn("cannot rewrite the database file", {{"error", state_.error}});
   }
   // The last reason stays while the next attempt runs.
   const std::string path = parts_.config.paths().database();
   const bool was_reported = !parts_.health.db_file_status().ok();
-  if (state_.has_file && was_reported) base::log::notice_end(path, "the database file is current again");
-  if (!state_.has_file && !state_.error.ok() && !was_reported) {
+  const bool is_sound = state_.has_file && (!is_rotted_ || (state_.error.ok() && !was_reported));
+  if (is_sound && was_reported) base::log::notice_end(path, "the database file is current again");
+  if (!is_sound && !state_.error.ok() && !was_reported) {
     base::log::error("cannot keep the database file current",
                      {{"path", path}, {"error", state_.error}, base::log::begins(path)});
   }
-  if (state_.has_file || !state_.error.ok()) parts_.health.set_db_file_status(state_.has_file ? base::Status() : state_.error);
+  if (is_sound || !state_.error.ok()) parts_.health.set_db_file_status(is_sound ? base::Status() : state_.error);
   if (!has_rewrite_ended) return;
   const bool is_erased =
       state_.error.ok() || (!state_.has_file && !state_.has_old_file && state_.error.code() == base::Code::kResourceExhausted);
@@ -186,7 +191,8 @@ void DatabaseMirror::consider_rewrite() {
     const int64_t quota = parts_.config.quota_backend_bytes;
     const auto quota_bytes = static_cast<uint64_t>(quota == 0 ? cluster::kQuotaBytesDefault : quota);
     // On a short disk, more garbage would take the room that the rewrite needs.
-    return !state_.has_file || has_too_much_garbage(state_.file_bytes, live_bytes(), state_.is_disk_short ? 0 : quota_bytes);
+    return !state_.has_file || is_rotted_ ||
+           has_too_much_garbage(state_.file_bytes, live_bytes(), state_.is_disk_short ? 0 : quota_bytes);
   };
   if (keeper_ == nullptr || awaits_compaction_ || now() < retry_at_ || !may_begin() || !is_due()) return;
   // The live bytes fall before a compaction has erased its rows, which the new file would copy.

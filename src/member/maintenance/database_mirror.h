@@ -104,7 +104,7 @@ class DatabaseMirror {
   base::Index published_, wanted_;       // the second by a compaction
   base::Instant publish_at_{}, check_at_{};
 
-  bool awaits_compaction_ = false;
+  bool is_rotted_ = false, awaits_compaction_ = false;
   std::optional<base::Index> rewrite_from_;  // the store's durable index when the running rewrite began
   base::Instant rewrite_began_{}, step_at_{}, retry_at_{};
   Pacer pacer_;

@@ -184,6 +184,22 @@ class Room(unittest.TestCase):
         member.stop()
         self.assertEqual(len(restored_contents(copy_of(member))), count)
 
+    def test_with_an_interval_a_damaged_file_stays_until_a_new_one_fits(self):
+        member = Member("--db-file-interval=1m")
+        self.addCleanup(member.remove)
+        member.flags.append(f"--wal-dir={member.root / 'wal'}")
+        small_disk(self, member.data_dir, "100m")
+        self.assertTrue(put(member.start(), b"key", b"a value that rots"))
+        fill(member, 10, 1_000_000)
+        member.stop()
+        rot_database(member, b"a value that rots")
+        filler = member.data_dir / "filler"
+        filler.write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 11_000_000))
+        self.assertIn(("backup_failing", member.name), doctor(member.start()))
+        self.assertTrue(database_of(member).exists())
+        filler.unlink()
+        wait_until("a sound file", lambda: utl("snapshot", "status", database_of(member)).returncode == 0)
+
     def test_with_an_interval_the_file_is_rewritten_while_there_is_room_for_that(self):
         member = Member("--db-file-interval=1m")
         self.addCleanup(member.remove)
