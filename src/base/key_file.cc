@@ -2,7 +2,6 @@
 
 #include <absl/strings/str_replace.h>
 #include <fcntl.h>
-#include <iconv.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -13,6 +12,7 @@
 
 #include "base/text/errno_text.h"
 #include "base/text/utf16.h"
+#include "base/text/utf8.h"
 
 namespace base {
 namespace {
@@ -38,17 +38,17 @@ Result<std::string> read_until_end(const std::string& path) {
   return bytes;
 }
 
-// glibc has UCS-2 built in. For UTF-16 it would load a module, which the image of the static programs lacks.
-std::optional<std::string> from_ucs2(std::string units) {
-  iconv_t converter = ::iconv_open("UTF-8", units.starts_with('\xff') ? "UCS-2LE" : "UCS-2BE");
-  if (reinterpret_cast<intptr_t>(converter) == -1) return std::nullopt;
-  std::string text(2 * units.size(), '\0');
-  char *in = units.data(), *out = text.data();
-  size_t unread = units.size(), room = text.size();
-  (void)::iconv(converter, &in, &unread, &out, &room);
-  (void)::iconv_close(converter);
+// Not with iconv: a conda environment has the header of GNU libiconv in front of glibc's, and the program then does not link.
+std::optional<std::string> from_ucs2(std::string_view units) {
+  const size_t high = units.starts_with('\xff') ? 1 : 0;
+  std::string text;
   // `echo >> file` leaves an odd byte at the end.
-  return unread <= 1 ? std::optional(text.substr(0, text.size() - room)) : std::nullopt;
+  for (; units.size() >= 2; units.remove_prefix(2)) {
+    const uint32_t unit = static_cast<uint8_t>(units[high]) << 8 | static_cast<uint8_t>(units[1 - high]);
+    if (unit >= 0xd800 && unit <= 0xdfff) return std::nullopt;  // a surrogate
+    append_utf8(text, unit);
+  }
+  return text;
 }
 
 }  // namespace
@@ -69,7 +69,7 @@ Result<std::string> read_key_bytes(const std::string& path) {
 
 Result<std::string> decode_key_text(std::string_view bytes, std::string_view name) {
   std::optional<std::string> text(bytes);
-  if (bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")) text = from_ucs2(std::move(*text));
+  if (bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")) text = from_ucs2(bytes);
   if (text) absl::StrReplaceAll({{"\xef\xbb\xbf", ""}}, &*text);
   if (!text || (is_utf16(*text) && !text->contains("-----BEGIN"))) {
     return Status(Code::kInvalidArgument, std::string(name) + " is not UTF-8");
