@@ -254,7 +254,9 @@ Result<bool> has_log(const cluster::Config& config, io::Disk& disk) {
 }
 
 Status visit_log(const cluster::Config& config, io::Disk& disk, const storage::Wal::Judge& visit) {
-  const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk, config.effective_wal_dir(), wal_options(config));
+  storage::WalOptions options = wal_options(config);
+  options.is_read_only = true;
+  const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk, config.effective_wal_dir(), options);
   return read.ok() ? visit(read->contents) : read.status();
 }
 

@@ -11,7 +11,6 @@
 #include "cluster/paths.h"
 #include "datadir/store_head.h"
 #include "discovery/bootstrap.h"
-#include "io/overlay_disk.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
@@ -81,8 +80,7 @@ Result<MinorVersion> version_of_store(const offline::StoppedMember& member) {
 
 // The oldest version that understands all entries after the last snapshot.
 Result<MinorVersion> oldest_wal_reader(io::Disk& disk, const std::string& dir) {
-  io::OverlayDisk overlay(disk);  // The reader opens the segments for writing, and locks them.
-  const auto wal = storage::Wal::read_newest(overlay, dir, {});
+  const auto wal = storage::Wal::read_newest(disk, dir, {.is_read_only = true});
   if (!wal.ok()) return wal.status();
   constexpr MinorVersion kVersionTestSince{3, 6};
   MinorVersion oldest = kOldest;

@@ -361,9 +361,10 @@ Result<Wal::Read> Wal::read(io::Disk& disk, const std::string& dir, std::span<co
   std::vector<LogReader::Source> sources;
   for (const SegmentName& name : names) {
     std::string path = io::join(dir, wal::segment_name(name));
-    Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kReadWrite);
+    Result<std::unique_ptr<io::File>> file =
+        disk.open(path, options.is_read_only ? io::OpenMode::kRead : io::OpenMode::kReadWrite);
     if (!file.ok()) return file.status();
-    if (Status done = (*file)->lock(); !done.ok()) return done;
+    if (Status done = options.is_read_only ? Status() : (*file)->lock(); !done.ok()) return done;
     sources.push_back({path, file->get()});
     out.segments.push_back({name.sequence, Index(name.first_index), std::move(path), std::move(*file)});
   }

@@ -54,6 +54,7 @@ inline constexpr const char* kWalDamagedName = "damaged";
 struct WalOptions {
   uint64_t segment_bytes = kWalSegmentBytes;  // smaller in tests
   bool no_sync = false;                       // --unsafe-no-fsync
+  bool is_read_only = false;                  // for a Read that is never opened: it takes no lock
 };
 
 // Encoded records on their way to the disk. Reuse it (encode clears it, its memory stays).
