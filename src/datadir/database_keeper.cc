@@ -6,6 +6,8 @@
 #include "base/log.h"
 #include "storage/bolt/seal.h"
 #include "storage/damage.h"
+#include "storage/memory_engine.h"
+#include "storage/row_pairs.h"
 
 namespace datadir {
 namespace {
@@ -49,6 +51,12 @@ void DatabaseKeeper::open(uint64_t live_bytes) {
   if (has_old_file() || live_bytes <= kWrittenAtOpenBytesMax) {
     begin_rewrite(live_bytes);
     step_rewrite(UINT64_MAX);
+  }
+  if (has_old_file() && !storage::is_unreadable(error_)) {
+    // The rewrite has failed before it had read the store, as for lack of room.
+    const auto go_on = [](const storage::RowPair&) { return true; };
+    const base::Status read = storage::for_each_row_pair(storage::MemoryEngine(), store_, storage::Bucket::kKey, go_on);
+    if (storage::is_unreadable(read)) error_ = read;
   }
   if (file_ == nullptr && !storage::is_unreadable(error_)) remove(error_);
 }

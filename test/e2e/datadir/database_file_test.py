@@ -119,23 +119,44 @@ class Faults(unittest.TestCase):
                 member.stop()
                 self.assertTrue(os.path.samestat(os.fstat(file.fileno()), database_of(member).stat()))
 
+    def leave_only_sound_value_in_old_file(self, member):
+        """Stops the member, and returns its data."""
+        value = os.urandom(3000)
+        self.assertTrue(put(member, b"key", value))
+        member.ctl("snapshot", "save", member.root / "saved.db")
+        data = contents(member)
+        member.stop()
+        shutil.rmtree(member.data_dir)
+        restore(member, member.root / "saved.db")  # The log lacks the value.
+        old = copy_of(member)
+        data |= write(member.start(), 3)
+        member.ctl("compact", "--physical", member.status()["header"]["revision"])
+        member.stop()
+        shutil.copy(old, database_of(member))
+        damage_value(member, value)
+        return data
+
     def test_an_old_file_stays_until_it_has_repaired_the_store(self):
         with Member() as member:
-            value = os.urandom(3000)
-            self.assertTrue(put(member, b"key", value))
-            member.ctl("snapshot", "save", member.root / "saved.db")
-            member.stop()
-            shutil.rmtree(member.data_dir)
-            restore(member, member.root / "saved.db")  # The log lacks the value.
-            old = copy_of(member)
-            data = write(member.start(), 3) | {b"key": value}
-            member.ctl("compact", "--physical", member.status()["header"]["revision"])
-            member.stop()
-            shutil.copy(old, database_of(member))
-            damage_value(member, value)
+            data = self.leave_only_sound_value_in_old_file(member)
             member.start()
             wait_until("the value", lambda: contents(member) == data)
             wait_for_bytes(member, b"value-2")
+
+    def test_it_also_stays_if_no_new_file_fits(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        small_disk(self, member.root / "disk", "300m")
+        member.data_dir = member.root / "disk/data"
+        fill(member.start(), 10, 1_000_000)
+        data = self.leave_only_sound_value_in_old_file(member)
+        filler = member.root / "disk/filler"
+        filler.write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 20_000_000))
+        member.start()
+        self.assertTrue(database_of(member).exists())
+        filler.unlink()
+        wait_until("the value", lambda: contents(member) == data)
+        wait_for_bytes(member, b"value-2")
 
     def test_migrate_replaces_a_file_that_has_rotted(self):
         with Member() as member:
