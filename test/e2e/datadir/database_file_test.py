@@ -8,7 +8,7 @@ import unittest
 
 import harness
 from harness import Cluster, Member, lagging_member, wait_until
-from harness.database_file import Churn, copy_of, database_of, restored_contents
+from harness.database_file import Churn, copy_of, database_of, restored_contents, wait_for_bytes
 from harness.etcdutl import utl
 from harness.large_store import fill
 from harness.lineages import restore
@@ -23,10 +23,6 @@ def write(member, count):
     for key, value in data.items():
         assert put(member, key, value)
     return data
-
-
-def wait_for_bytes(member, needle):
-    wait_until("the write in the file", lambda: needle in database_of(member).read_bytes())
 
 
 class Copies(unittest.TestCase):

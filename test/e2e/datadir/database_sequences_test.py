@@ -15,6 +15,7 @@ import unittest
 
 import harness
 from harness import Cluster, Member, wait_until
+from harness.database_file import wait_for_bytes
 from harness.etcdutl import UTL, utl
 from harness.lineages import restore, wipe
 from harness.small_disk import small_disk
@@ -491,7 +492,7 @@ class Presence(unittest.TestCase):
         (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 40_000_000))
         self.assertIn("needs the disk space", member.ctl("defrag", check=False).stderr)
         self.assertTrue(put(member, b"key", b"a later value"))
-        wait_until("the value in the file", lambda: b"a later value" in database_of(member).read_bytes())
+        wait_for_bytes(member, b"a later value")
 
     def test_a_member_that_joins_or_returns_writes_it_once_it_has_caught_up(self):
         with Cluster(KEEP, size=1) as cluster:
@@ -500,7 +501,7 @@ class Presence(unittest.TestCase):
                 value = os.urandom(8).hex()
                 cluster.put("key", value, at=cluster.members[0])
                 joiner.start()
-                wait_until("the value in the file", lambda: value.encode() in database_of(joiner).read_bytes())
+                wait_for_bytes(joiner, value.encode())
                 joiner.kill()
 
 

@@ -8,7 +8,7 @@ import unittest
 
 import harness
 from harness import Cluster, Member, wait_until
-from harness.database_file import database_of
+from harness.database_file import database_of, wait_for_bytes
 from harness.etcdutl import utl
 from harness.lineages import restore
 from harness.small_disk import small_disk
@@ -152,7 +152,7 @@ class Export(unittest.TestCase):
             early[0].launch()
             self.assertTrue(put(early[1].start(), b"key", b"missed value"))
             late.start()
-            wait_until("the value in the file", lambda: b"missed value" in database_of(late).read_bytes())
+            wait_for_bytes(late, b"missed value")
 
     def test_a_new_member_has_one_before_it_has_a_quorum(self):
         with Cluster(size=2) as cluster:

@@ -8,6 +8,7 @@ import unittest
 
 import harness
 from harness import Cluster, Member, seccomp, wait_until
+from harness.database_file import wait_for_bytes
 from harness.etcdutl import config_file_flag, utl
 from harness.health_reports import doctor, findings
 from harness.lineages import restore, wipe
@@ -223,7 +224,7 @@ class DatabaseFile(unittest.TestCase):
             wait_until("the copy", lambda: copied_revision(member) == 2)
             database = member.data_dir / "member/snap/db"
             database.write_bytes(b"damaged")
-            wait_until("a new copy without a write", lambda: b"value" in database.read_bytes())
+            wait_for_bytes(member, b"value")  # without a write
             self.assertNotIn("taking over", member.restart().log.text())
             self.assertEqual(contents(member), {b"key": b"value"})
             wipe(member)

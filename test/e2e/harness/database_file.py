@@ -1,5 +1,6 @@
 """member/snap/db: where it is, what a copy of it holds, and a load under which to copy it."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -14,6 +15,14 @@ from harness.store_damage import contents, text
 
 def database_of(member):
     return member.data_dir / "member/snap/db"
+
+
+def wait_for_bytes(member, needle):
+    """Until the file has them. It may be absent meanwhile, as when the member replaces one that it cannot continue."""
+    def is_in_file():
+        with contextlib.suppress(FileNotFoundError):
+            return needle in database_of(member).read_bytes()
+    harness.wait_until(f"{needle} in member/snap/db", is_in_file)
 
 
 def restored_contents(copy, server=None, utl=UTL):
