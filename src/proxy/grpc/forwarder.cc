@@ -100,7 +100,9 @@ asio::awaitable<void> Forwarder::run_collector() {
     const std::shared_ptr<Uncollected> next = std::move(uncollected_.front());
     uncollected_.pop_front();
     const rpc::MemoryAccount* account = next->call->context().connection;
-    if (next->room == nullptr && !rpc::ResponseQueue::has_room(account) && !account->has_response_room()) {
+    // A read that is repeated has its room already. If all room is held that way, a wait for more would never end.
+    if (next->room == nullptr && !rpc::ResponseQueue::has_room(account) && !account->has_response_room() &&
+        account->bytes(rpc::Use::kPromised) == 0) {
       wait_for_room(next);
       continue;
     }

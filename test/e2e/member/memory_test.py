@@ -15,6 +15,7 @@ import socket
 import struct
 import subprocess
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
@@ -501,6 +502,23 @@ class DifferentResponses(BudgetCase):
         proxy = self.start_proxy("--namespace=e")
         rows = {"proxy get in a namespace": lambda i: self.by_grpc(proxy, KV + "Range", field(1, b"%d/1" % i))}
         self.check_rows(rows, sample=rows)
+
+    def test_reads_that_a_proxy_repeats_do_not_wait_for_room_twice(self):
+        cluster = self.enterContext(harness.Cluster("--election-timeout=10000", size=2))
+        self.member, leader = cluster.followers()[0], cluster.leader()
+        self.url, self.processes = self.member.client_url, []
+        self.fill()
+        proxy = self.start_proxy("--namespace=e")
+        readers = [self.enterContext(contextlib.closing(self.by_grpc(proxy, KV + "Range", field(1, b"%d/1" % i))))
+                   for i in range(self.COUNT)]
+        time.sleep(2)
+        # After 5 s, the proxy gives the room of the stalled responses to reads that it repeats. None ends without the leader.
+        leader.pause()
+        time.sleep(6)
+        leader.resume()
+        for reader in readers:
+            reader.connections[0].socket.settimeout(60)
+            wait_for_headers(reader.connections[0], 1)
 
     def test_a_follower_with_tls_and_authentication(self):
         authority = Authority(Path(self.enterContext(tempfile.TemporaryDirectory())))
