@@ -120,7 +120,7 @@ class Faults(unittest.TestCase):
         value = os.urandom(3000)
         self.assertTrue(put(member, b"key", value))
         member.ctl("snapshot", "save", member.root / "saved.db")
-        data = contents(member)
+        data = contents(member) | {b"key": value}
         member.stop()
         shutil.rmtree(member.data_dir)
         restore(member, member.root / "saved.db")  # The log lacks the value.

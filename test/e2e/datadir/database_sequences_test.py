@@ -492,7 +492,8 @@ class Presence(unittest.TestCase):
         (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 40_000_000))
         self.assertIn("needs the disk space", member.ctl("defrag", check=False).stderr)
         self.assertTrue(put(member, b"key", b"a later value"))
-        wait_for_bytes(member, b"a later value")
+        # Not wait_for_bytes(): this file must never be absent.
+        wait_until("the value in the file", lambda: b"a later value" in database_of(member).read_bytes())
 
     def test_a_member_that_joins_or_returns_writes_it_once_it_has_caught_up(self):
         with Cluster(KEEP, size=1) as cluster:
