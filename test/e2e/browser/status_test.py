@@ -118,6 +118,7 @@ class OneMember(ConsoleTest):
     def test_the_doubt_about_a_write_outlasts_the_outage(self):
         self.open_current("overview/")
         self.browser.click("Compact")
+        self.browser.wait_for("dialog", "Compact the history?")  # It opens only after a request of its own.
         with self.proxy.drop("/ui/v3/"):
             self.browser.click("Compact", within="dialog")
             self.browser.wait_for(".notice.bad", "does not answer")
