@@ -120,7 +120,7 @@ $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$
 COLD := $(addsuffix /%,$(addprefix src/,cluster discovery datadir offline recovery backup lifecycle cli modes) \
   $(addprefix src/member/,activity integrity maintenance observe operations space versions))
 HOT := src/modes/benchmark/% src/datadir/database_follower.cc \
-  src/modes/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
+  src/modes/utl/snapshot_status_command.cc src/lifecycle/service/call_observer.cc \
   $(patsubst %,src/member/%.cc,$(addprefix integrity/,applied_checksums checksum_votes) maintenance/maintainer \
   observe/request_log observe/traffic space/space_limit)
 # The other names of the executable, from the table in main.cc.

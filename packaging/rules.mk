@@ -97,7 +97,7 @@ $(LIBRARY): $(LIBS_modes)
 install-library: $(LIBRARY)  ## install the header, static library and pkg-config file for embedding below PREFIX and DESTDIR
 	install -d $(INCLUDEDIR) $(LIBDIR)/pkgconfig $(DOCDIR)
 	install -m 644 LICENSE packaging/NOTICE $(DOCDIR)/
-	install -m 644 src/lifecycle/server.h $(INCLUDEDIR)/
+	install -m 644 src/lifecycle/embedding/server.h $(INCLUDEDIR)/
 	install -m 644 $(LIBRARY) $(LIBDIR)/
 	sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@VERSION@|$(VERSION)|' \
 	  -e 's|@LIBS@|$(strip $(INSTRUMENT) $(LIBRARY_LIBS)) -pthread|' packaging/build/etcd.pc > $(LIBDIR)/pkgconfig/etcd.pc

@@ -19,7 +19,7 @@ struct LeftoverSetting {
 // If the version is unknown, those that any release ignores.
 std::vector<LeftoverSetting> leftover_settings(const Config& config, std::string_view version);
 
-// These variables of Bitnami's image enable authentication, but only in a new cluster (lifecycle/root_login.h).
+// These variables of Bitnami's image enable authentication, but only in a new cluster (lifecycle/service/root_login.h).
 inline bool is_root_password(std::string_view variable) {
   return variable == "ETCD_ROOT_PASSWORD" || variable == "ETCD_ROOT_PASSWORD_FILE";
 }

@@ -1,4 +1,4 @@
-// Opens or creates a member's directories, log and storage engine, once lifecycle/plan.h has decided that it may run on them.
+// Opens or creates a member's directories, log and storage engine, once lifecycle/start/plan.h has decided to run on them.
 //   <data-dir>/member/wal        the Raft log, in etcd's format
 //   <data-dir>/member/snap       .snap files
 //   <data-dir>/member/store      LevelDB: all buckets (storage/keyspace.h)

@@ -1,4 +1,4 @@
-// Everything about a data directory that decides how a member starts. lifecycle/plan.h decides from these facts alone. A
+// Everything about a data directory that decides how a member starts. lifecycle/start/plan.h decides from these facts alone. A
 // survey only reads, and what it cannot read is one of its facts. Blocking.
 #pragma once
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "cluster/config.h"
-#include "lifecycle/settings.h"
+#include "lifecycle/embedding/settings.h"
 #include "net/bound_port.h"
 #include "peer/dialer.h"
 #include "rpc/server.h"

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "lifecycle/runtime.h"
-#include "lifecycle/standby.h"
+#include "lifecycle/start/standby.h"
 #include "net/spawn.h"
 #include "net/tls/probe_hello.h"
 #include "net/tls/tls.h"

@@ -1,4 +1,4 @@
-// Runs the real loop of a start (lifecycle/life.h) on one thread, with no pause and no other member, until the member is open.
+// Runs the real loop of a start (lifecycle/start/life.h) on one thread, without pauses or peers, until the member is open.
 #pragma once
 
 #include <functional>
@@ -6,7 +6,7 @@
 
 #include "base/verify.h"
 #include "datadir/data_dir.h"
-#include "lifecycle/life.h"
+#include "lifecycle/start/life.h"
 
 class StartShell final : public lifecycle::Shell {
  public:

@@ -3,8 +3,8 @@
 
 #include "base/log_handler.h"
 #include "base/os/cgroup.h"
-#include "lifecycle/server.h"
-#include "lifecycle/settings.h"
+#include "lifecycle/embedding/server.h"
+#include "lifecycle/embedding/settings.h"
 #include "modes/server/flags.h"
 #include "modes/server/net_threads.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/status.h"
 #include "io/disk.h"
-#include "lifecycle/settings.h"
+#include "lifecycle/embedding/settings.h"
 
 namespace cli {
 

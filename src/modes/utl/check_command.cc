@@ -4,7 +4,7 @@
 #include "cli/progress_line.h"
 #include "datadir/found_store.h"
 #include "io/real_disk.h"
-#include "lifecycle/prediction.h"
+#include "lifecycle/start/prediction.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
 #include "offline/data_dir_check.h"

@@ -14,7 +14,7 @@
 #include "base/text/plural.h"
 #include "cli/guarded_child.h"
 #include "cli/scratch_folder.h"
-#include "lifecycle/server.h"
+#include "lifecycle/embedding/server.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/restore.h"
 #include "net/interruption.h"

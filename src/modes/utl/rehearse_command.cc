@@ -10,7 +10,7 @@
 #include "cluster/go_releases.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
-#include "lifecycle/prediction.h"
+#include "lifecycle/start/prediction.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/switch_report.h"
 #include "net/interruption.h"

@@ -23,7 +23,7 @@
 #include <thread>
 #include <vector>
 
-#include "lifecycle/server.h"
+#include "lifecycle/embedding/server.h"
 
 namespace {
 

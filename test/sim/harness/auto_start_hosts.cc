@@ -15,7 +15,7 @@
 #include "datadir/repair/store_finding.h"
 #include "datadir/small_files.h"
 #include "io/tree.h"
-#include "lifecycle/wiring.h"
+#include "lifecycle/service/wiring.h"
 #include "member/integrity/lineage_keeper.h"
 #include "member/integrity/peer_hash.h"
 #include "member/integrity/self_repair.h"

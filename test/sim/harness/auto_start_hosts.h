@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "io/mem_disk.h"
-#include "lifecycle/life.h"
+#include "lifecycle/start/life.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "recovery/auto_member.h"
@@ -95,7 +95,7 @@ class Host final : private lifecycle::Shell {
 
   void restore_as_one_of(const std::string& initial_cluster, const Backup& backup);
   void write_restored_volume(const std::string& initial_cluster, const Backup& backup);
-  // --- the shell, as in lifecycle/runner.cc ---
+  // --- the shell, as in lifecycle/embedding/runner.cc ---
   lifecycle::Event enter_directory(bool is_waiting) override;
   io::Disk& disk() override { return *volume_.disk; }
   const base::Clock& clock() override { return loop().clock(); }

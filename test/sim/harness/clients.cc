@@ -5,7 +5,7 @@
 
 #include "api/services.h"
 #include "base/verify.h"
-#include "lifecycle/wiring.h"
+#include "lifecycle/service/wiring.h"
 #include "member/leases.h"
 #include "member/node_wiring.h"
 #include "member/watch/watch_session.h"

@@ -11,7 +11,7 @@
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
-#include "lifecycle/wiring.h"
+#include "lifecycle/service/wiring.h"
 #include "member/replication/raft_driver.h"
 #include "member/watch/watchers.h"
 #include "raft/message_check.h"

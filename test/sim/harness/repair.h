@@ -1,4 +1,4 @@
-// Starts and repairs members with the production loop (lifecycle/life.h), and damages the store of a member
+// Starts and repairs members with the production loop (lifecycle/start/life.h), and damages the store of a member
 // that is down. The transfer over HTTP is not simulated: a peer's database is copied at once.
 #pragma once
 

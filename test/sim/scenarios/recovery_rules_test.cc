@@ -8,7 +8,7 @@
 #include "cluster/conf_state_json.h"
 #include "datadir/markers.h"
 #include "datadir/repair/store_finding.h"
-#include "lifecycle/wiring.h"
+#include "lifecycle/service/wiring.h"
 #include "member/leases.h"
 #include "member/node_wiring.h"
 #include "member/replication/raft_driver.h"

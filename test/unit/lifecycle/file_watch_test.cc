@@ -1,4 +1,4 @@
-#include "lifecycle/file_watch.h"
+#include "lifecycle/service/file_watch.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "lifecycle/otel_environment.h"
+#include "lifecycle/service/otel_environment.h"
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
 // What plan() decides, for single surveys, for sequences of attempts, and for every combination of facts.
-#include "lifecycle/plan.h"
+#include "lifecycle/start/plan.h"
 
 #include <doctest/doctest.h>
 

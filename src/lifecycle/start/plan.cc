@@ -1,0 +1,233 @@
+#include "lifecycle/start/plan.h"
+
+#include <string>
+
+#include "datadir/repair/store_finding.h"
+#include "storage/damage.h"
+#include "storage/recovery_advice.h"
+
+namespace lifecycle {
+namespace {
+
+using base::Code;
+using base::Status;
+using datadir::DatabaseRole;
+using datadir::Survey;
+using LogState = Survey::Log::State;
+using SnapFolder = Survey::SnapFolder;
+using StoreKind = datadir::FoundStore::Kind;
+
+constexpr base::Duration kReadRetryPause = std::chrono::milliseconds(250);
+constexpr size_t kRepairTriesMin = 2;  // the first accepts no peer that lags
+// A snapshot from a Go leader may need a transfer of the leadership first.
+constexpr base::Duration kLeaderSnapshotPatience = std::chrono::seconds(15);
+// Storage that gives I/O errors often comes back, and then nothing needs to be rebuilt.
+constexpr auto kRepairsBeforeRebuildForIoError = static_cast<int>(storage::kIoErrorPatience / kRepairPatience);
+
+Action refuse(Status error) { return action::Refuse{{std::move(error)}}; }
+
+class Planner {
+ public:
+  Planner(const Survey& survey, const cluster::Config& config, const Attempts& attempts)
+      : survey_(survey), config_(config), attempts_(attempts) {}
+
+  Action next() const {
+    if (attempts_.closed) return std::visit([this](const auto& why) { return this->after(why); }, *attempts_.closed);
+    if (survey_.has_interrupted_swap) return action::FinishSwap();
+    if (survey_.needs_upgrade) return action::Upgrade();
+    if (config_.is_auto() && !start_.is_admitted) return consult_peers();
+
+    const Status error = start_.store_error.ok() ? obstacle() : start_.store_error;
+    if (survey_.marks.store.divergence || storage::is_unreadable(error)) {
+      if (std::optional<Action> repair = repair_log()) return *repair;
+      if (std::optional<Action> repair = repair_store(error)) return *repair;
+    }
+    // A repair finds nothing to do if the member has written the value again while it closed.
+    const bool tries_again = start_.can_serve || (start_.may_have_passed && start_.tries.last);
+    if (!error.ok()) return wait_for_reads().value_or(tries_again ? action::GiveUpRepair() : refuse(error));
+    if (is_store_abandoned() || is_store_purged()) return action::SetStoreAside{.has_log = log_.exists};
+    return action::Run{attempts_.failed_repairs};
+  }
+
+ private:
+  // --- after the member has closed ---
+
+  static Action after(const event::Damaged& diverged) { return action::RecordDivergence{diverged.found.cause}; }
+
+  // A supervisor would restart the only member at once, and it would serve an empty or half-copied directory. A member with
+  // peers exits, because its successor needs the ports, unless it turns out to have lost only its store.
+  Action after(const event::FilesLost& lost) const {
+    if (!lost.has_peers) return action::Halt{std::string(lost.error.text())};
+    if (!config_.self_repair) return action::Refuse{{lost.error, kDirectoryGone}};
+    return action::AwaitDeletion{std::string(lost.error.text())};
+  }
+
+  Action after(const event::Removed& removed) const {
+    return config_.is_auto() && removed.is_forced_out ? Action(action::StartOver()) : action::Stop();
+  }
+
+  // --- with --initial-cluster-state auto, until there is a log to run on ---
+
+  Action consult_peers() const {
+    if (attempts_.answers) return action::Consult{recovery::decide(attempts_.answers->local, attempts_.answers->contacts)};
+    if (!survey_.marks.error.ok()) return wait_for_reads().value_or(refuse(survey_.marks.error));
+    if (is_store_in_doubt()) return wait_for_reads().value_or(refuse(store_.error));
+    if (store_.takeover.code() == Code::kFailedPrecondition) return refuse(store_.takeover);
+    if (std::optional<Action> repair = repair_log()) return *repair;
+    return log_.state == LogState::kUnknown ? wait_for_reads().value_or(refuse(log_.error)) : action::Consult();
+  }
+
+  // It is in use or forbidden, or the operator must choose between it and member/snap/db.
+  bool is_store_in_doubt() const {
+    const Code code = store_.error.code();
+    return code == Code::kFailedPrecondition || code == Code::kDeadlineExceeded || code == Code::kPermissionDenied;
+  }
+
+  // --- whether the member may run on its files ---
+
+  Status obstacle() const {
+    if (!survey_.marks.error.ok()) return survey_.marks.error;
+    if (!store_.error.ok()) return store_.error;
+    if (is_store_abandoned()) return {};
+    if (Status without_log = log_.exists ? Status() : obstacle_without_log(); !without_log.ok()) return without_log;
+    if (!store_.unsupported.ok()) return store_.unsupported;
+    if (survey_.marks.exclusion && !config_.force_new_cluster) {
+      return {Code::kFailedPrecondition, survey_.marks.exclusion->reason + " (" + config_.paths().exclusion() +
+                                             "); start with --initial-cluster-state auto, or replace this member with an "
+                                             "empty data directory"};
+    }
+    if (is_store_purged() && log_.start > base::Index(0)) {
+      return {Code::kDataLoss,
+              config_.snap_dir() + " is gone, which requests a rebuild from the log, but the log starts only after entry " +
+                  std::to_string(log_.start.value()) +
+                  ": if the data are damaged, remove this member from the cluster and add it again with a new data "
+                  "directory; if it was lost in a copy, create it again, empty, to continue with " +
+                  store_.path + " as it is"};
+    }
+    return log_.misfit.ok() ? store_.takeover : log_.misfit;
+  }
+
+  // A new member has neither a log nor a store. We create the log first, so a store without one has lost it: it was deleted,
+  // its disk is not mounted, or --wal-dir changed. Bootstrapping on top of that store would serve data that no quorum agreed
+  // on. Go etcd creates its database first, so an empty database may be left from a failed start.
+  Status obstacle_without_log() const {
+    if (!survey_.half_placed_restore.ok()) return survey_.half_placed_restore;
+    if (store_.kind == StoreKind::kNone) return survey_.unfinished_restore;
+    if (store_.kind == StoreKind::kDatabase && !store_.head.holds_data()) return {};
+    std::string text = "no log in " + config_.effective_wal_dir() + " though " + store_.path + " holds a member's data: ";
+    if (log_.is_at_default_place) {
+      return {Code::kDataLoss,
+              text + "the log is in " + config_.paths().default_wal() + "; start without --wal-dir, or move it"};
+    }
+    text += "set --wal-dir if the log is in a separate directory, mount its disk, or restore it; keep " + store_.path +
+            " in any case, it may be the only copy";
+    if (store_.kind == StoreKind::kDatabase) {
+      text += "; if the log is lost, use 'etcdutl snapshot restore --skip-hash-check " + store_.path +
+              "' with a new --data-dir; that file may lack the latest writes";
+    }
+    return {Code::kDataLoss, std::move(text)};
+  }
+
+  // etcd's manual rebuilds a member's data by moving member/snap, and the database in it, away: the next start replays the
+  // log. Our store is outside that directory.
+  bool is_store_purged() const {
+    return log_.exists && store_.kind == StoreKind::kOurs && survey_.snap_folder == SnapFolder::kMissing &&
+           !config_.force_new_cluster;
+  }
+
+  // Runbooks reset a member by deleting or emptying member/wal and member/snap, which hold all the data of Go etcd.
+  // `rm snap/*` leaves our hidden file, like a young member whose log is lost, so that counts only for a member that is to
+  // join.
+  bool is_store_abandoned() const {
+    const SnapFolder snap = survey_.snap_folder;
+    const bool is_reset = snap == SnapFolder::kMissing || snap == SnapFolder::kEmpty ||
+                          (snap == SnapFolder::kOnlyProbe && config_.existing_cluster);
+    return is_reset && !log_.exists && !log_.is_at_default_place && store_.kind == StoreKind::kOurs &&
+           survey_.half_placed_restore.ok() && !config_.force_new_cluster;
+  }
+
+  // --- repairs ---
+
+  // Instead of a refusal that a failed read may have caused. Either the error passes, or a later survey takes it for damage.
+  std::optional<Action> wait_for_reads() const {
+    const base::Duration waited = attempts_.waited_for_reads;
+    if (!config_.self_repair || survey_.read_error.ok() || waited >= storage::kIoErrorPatience) return std::nullopt;
+    if (start_.tries.last) return std::nullopt;  // The repair of the store has had its own patience.
+    // The first survey may have spent its time before the error began, as in a wait for the store's lock.
+    return action::WaitForReads{kReadRetryPause, waited > base::Duration(0) ? survey_.took : base::Duration(0)};
+  }
+
+  std::optional<Action> repair_log() const {
+    if (!config_.self_repair || !start_.log_repair_error.ok() || log_.misfit.ok() || is_store_in_doubt()) return std::nullopt;
+    if (log_.state == LogState::kDamaged) return action::RestartLog();
+    return std::nullopt;
+  }
+
+  // Whether another copy of the store would cure `error`, or the divergence.
+  bool is_store_at_fault(const Status& error) const {
+    if (!store_.error.ok()) return store_.has_folder && storage::is_unreadable(store_.error);
+    if (!survey_.marks.store.divergence && error.code() != Code::kDataLoss) return false;
+    if (store_.kind != StoreKind::kDatabase || store_.database == DatabaseRole::kExport) return true;
+    // The errors of a takeover are for the operator.
+    const bool is_behind = store_.head.is_installing || store_.head.index < log_.start;
+    return is_behind && (!log_.is_shortened || config_.unsafe_no_fsync);
+  }
+
+  std::optional<Action> repair_store(const Status& error) const {
+    if (!config_.self_repair || log_.state != LogState::kSound || !is_store_at_fault(error)) return std::nullopt;
+    const std::optional<std::string>& divergence = survey_.marks.store.divergence;
+    // A forced start says that the peers are gone.
+    const bool has_peers = !log_.peers.empty() && !config_.force_new_cluster;
+    // The own log would repeat a divergence, and need not repeat Go's results. Nor does it help a store that fails to open
+    // after a repair.
+    const bool has_own_log = !divergence && store_.database != DatabaseRole::kLostResults && !attempts_.has_replaced_store;
+    if (!has_peers && !has_own_log) return std::nullopt;
+    const int repairs_first = storage::may_pass(error) ? kRepairsBeforeRebuildForIoError : has_peers ? 1 : 0;
+    return continue_repair({.cause = divergence.value_or(datadir::cause_of(error)),
+                            .self = log_.self,
+                            .cluster_id = log_.cluster_id,
+                            .term = log_.term,
+                            .log_start = log_.start,
+                            .peers = has_peers ? log_.peers : std::vector<cluster::Member>(),
+                            .has_diverged = divergence.has_value(),
+                            .lineage = survey_.lineage,
+                            .last_index = log_.last_index,
+                            .may_use_own_log = has_own_log && attempts_.repairs_given_up >= repairs_first,
+                            .database = store_.database});
+  }
+
+  // nullopt: nothing is left to try.
+  std::optional<Action> continue_repair(recovery::RepairPlan repair) const {
+    const Attempts::Tries& tries = start_.tries;
+    if (tries.last) {
+      if (repair.peers.empty() && repair.may_use_own_log) return std::nullopt;
+      // With `auto`, the peers say that too, and the member starts over as any removed one does.
+      if (tries.last->result.outcome == recovery::RepairResult::Outcome::kRemoved && !config_.is_auto()) {
+        return action::Refuse{{tries.last->result.error, kRepairFailed}};
+      }
+      const bool is_overdue = tries.spent >= (tries.needs_leader ? kLeaderSnapshotPatience : kRepairPatience);
+      if (is_overdue && tries.count >= kRepairTriesMin && !tries.last->is_snapshot_on_its_way) return action::GiveUpRepair();
+    }
+    // A member that can serve has spent the pause for its failures in service, and only needs the shortest between two tries.
+    datadir::FailedRepairs failed = attempts_.failed_repairs;
+    if (start_.can_serve) failed = {tries.last ? std::optional(base::Duration(0)) : std::nullopt};
+    if (!start_.can_serve && failed.closings > 0) failed = {};
+    const int64_t now_ms = survey_.unix_ms + tries.spent / std::chrono::milliseconds(1);
+    return action::ReplaceStore{std::move(repair), tries.count, survey_.marks.repairs.backoff(now_ms, failed)};
+  }
+
+  const Survey& survey_;
+  const cluster::Config& config_;
+  const Attempts& attempts_;
+  const Survey::Log& log_ = survey_.log;
+  const Survey::Store& store_ = survey_.store;
+  const Attempts::Start& start_ = attempts_.start;
+};
+
+}  // namespace
+
+Action plan(const Survey& survey, const cluster::Config& config, const Attempts& attempts) {
+  return Planner(survey, config, attempts).next();
+}
+
+}  // namespace lifecycle
