@@ -31,25 +31,12 @@ using Found = Survey::Log::State;
 
 constexpr size_t kFingerprintBytes = 4096;
 
-// Empty if no .snap file is readable. SnapDir::load_newest() would rename a corrupt one.
-std::string newest_snap_data(const cluster::Config& config, io::Disk& disk) {
-  Result<std::vector<std::string>> names = disk.list(config.snap_dir());
-  if (!names.ok()) return {};
-  std::ranges::sort(*names, std::greater());
-  for (const std::string& name : *names) {
-    if (!name.ends_with(".snap")) continue;
-    const Result<std::string> bytes = io::read_file(disk, io::join(config.snap_dir(), name), storage::kSnapFileBytesMax);
-    Result<storage::SnapFile> snap = bytes.ok() ? storage::decode_snap(*bytes) : bytes.status();
-    if (snap.ok()) return std::move(snap->data);
-  }
-  return {};
-}
-
 // The members of the newest readable .snap file, updated by the log's conf changes.
 std::map<NodeId, cluster::Member> members_outside_store(const cluster::Config& config, io::Disk& disk,
                                                         const storage::WalContents& log) {
   std::map<NodeId, cluster::Member> members;
-  const Result<cluster::V2Snapshot> v2 = cluster::parse_v2_store_json(newest_snap_data(config, disk));
+  const auto snap = storage::SnapDir(disk, config.snap_dir()).read_newest([](const auto&, const auto&) { return Status(); });
+  const Result<cluster::V2Snapshot> v2 = cluster::parse_v2_store_json(snap.ok() && *snap ? (*snap)->data : "");
   if (v2.ok()) {
     for (const cluster::Member& member : v2->members) members[member.id] = member;
   }

@@ -99,22 +99,29 @@ Result<std::vector<std::string>> SnapDir::list() {
   return names;
 }
 
-Result<std::optional<SnapFile>> SnapDir::load_newest() {
+Result<std::optional<SnapFile>> SnapDir::read_newest(const PassOver& pass_over) {
   const Result<std::vector<std::string>> names = list();
   if (!names.ok()) return names.status();
   for (const std::string& name : *names) {
     const std::string path = io::join(dir_, name);
     const Result<std::string> bytes = io::read_file(disk_, path, kSnapFileBytesMax);
-    if (!bytes.ok()) return bytes.status();
-    Result<SnapFile> snap = decode_snap(*bytes);
+    Result<SnapFile> snap = bytes.ok() ? decode_snap(*bytes) : bytes.status();
     if (snap.ok()) return std::optional(std::move(*snap));
-    const std::string aside = path + ".broken";
-    base::log::warn("failed to read a snap file", {{"path", path}, {"error", snap.status()}});
-    if (Status done = disk_.rename(path, aside); !done.ok()) return done;
-    if (Status done = disk_.sync_dir(dir_); !done.ok()) return done;
-    base::log::warn("renamed to a broken snap file", {{"path", path}, {"broken-path", aside}});
+    if (Status passed = pass_over(path, snap.status()); !passed.ok()) return passed;
   }
   return std::optional<SnapFile>();
+}
+
+Result<std::optional<SnapFile>> SnapDir::load_newest() {
+  return read_newest([this](const std::string& path, const Status& error) {
+    if (error.code() != base::Code::kDataLoss) return error;
+    const std::string aside = path + ".broken";
+    base::log::warn("failed to read a snap file", {{"path", path}, {"error", error}});
+    Status done = disk_.rename(path, aside);
+    if (done.ok()) done = disk_.sync_dir(dir_);
+    if (done.ok()) base::log::warn("renamed to a broken snap file", {{"path", path}, {"broken-path", aside}});
+    return done;
+  });
 }
 
 Result<size_t> SnapDir::purge(size_t keep_count) {

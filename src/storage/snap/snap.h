@@ -38,6 +38,9 @@ class SnapDir {
   base::Status save(const SnapFile& snap, const std::function<void()>& on_encoded = nullptr);
   // The newest file that can be read; damaged ones on the way are renamed to *.broken and logged. nullopt: there is none.
   base::Result<std::optional<SnapFile>> load_newest();
+  // The same without changing anything. `pass_over` sees each file that cannot be used, and ends the search with an error.
+  using PassOver = std::function<base::Status(const std::string& path, const base::Status& error)>;
+  base::Result<std::optional<SnapFile>> read_newest(const PassOver& pass_over);
   // Names of .snap files, newest (highest term, then index) first.
   base::Result<std::vector<std::string>> list();
   // Keeps the `keep_count` newest .snap files; returns how many were removed.
