@@ -79,8 +79,7 @@ Result<SnapshotFileStatus> snapshot_file_status(io::Disk& disk, const std::strin
   const auto damaged = [](const Status& status) {
     return Status(Code::kDataLoss, "snapshot file integrity check failed. 1 errors found.\n" + std::string(status.text()));
   };
-  if (Status sealed = storage::bolt::check_seal(disk, path); !sealed.ok()) return damaged(sealed);
-  Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::Reader::open(std::move(*file));
+  Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::open_verifying(std::move(*file), path);
   if (!reader.ok()) return damaged(reader.status());
   storage::bolt::Reader& rows = **reader;
   SnapshotFileStatus out;

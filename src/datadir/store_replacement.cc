@@ -29,10 +29,7 @@ Result<uint64_t> import_next_store(const cluster::Config& config, io::Disk& disk
                                    const std::function<Status(storage::Engine&)>& complete) {
   const std::string next = config.paths().next_store();
   const auto import_all = [&]() -> Result<uint64_t> {
-    if (Status sealed = storage::bolt::check_seal(disk, database); !sealed.ok()) return sealed;
-    Result<std::unique_ptr<io::File>> file = disk.open(database, io::OpenMode::kRead);
-    if (!file.ok()) return file.status();
-    const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
+    const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::open_verifying(disk, database);
     if (!rows.ok()) return rows.status();
     const auto engine = storage::LevelDbEngine::open(disk, next, store_options(config));
     if (!engine.ok()) return engine.status();

@@ -391,8 +391,7 @@ Status StoppedMember::rewrite_database(const datadir::Progress& progress) {
   const datadir::DatabaseFile file{database_path(), member_database().unfinished_path(),
                                    datadir::DatabaseFile::Checksum::kNone};
   const Result<bool> is_export = storage::bolt::is_sealed(disk_, file.path);
-  Status done = is_export.ok() ? storage::bolt::check_seal(disk_, file.path) : is_export.status();
-  if (done.ok()) done = copy_database(file, progress);
+  Status done = is_export.ok() ? copy_database(file, progress) : is_export.status();
   if (done.ok() && *is_export) {
     const auto appender = continue_database(disk_, file.path, /*seals=*/true);
     done = appender.ok() ? (*appender)->commit().status() : appender.status();
@@ -407,7 +406,7 @@ Status StoppedMember::copy_database(const datadir::DatabaseFile& file,
   Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::Reader::open(disk_, database_path());
   if (!reader.ok()) return reader.status();
   storage::bolt::Writer writer((*reader)->buckets(), [&]() -> std::unique_ptr<Rows> {
-    Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(disk_, database_path());
+    Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::open_verifying(disk_, database_path());
     if (!rows.ok()) return std::make_unique<storage::bolt::NoRows>(rows.status());
     return std::move(*rows);
   });

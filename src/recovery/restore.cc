@@ -230,8 +230,7 @@ Result<OldCluster> import_snapshot(const RestoreOptions& options, io::Disk& disk
   if (!file.ok()) return file.status();
   Result<uint64_t> size = (*file)->size();
   if (!size.ok()) return size.status();
-  if (Status sealed = storage::bolt::check_seal(disk, options.snapshot_path); !sealed.ok()) return sealed;
-  auto reader = storage::bolt::Reader::open(std::move(*file), storage::bolt::Reader::Checksum::kSum);
+  auto reader = storage::bolt::open_verifying(std::move(*file), options.snapshot_path);
   if (!reader.ok()) return reader.status();
   RestoredRows rows(**reader, *size, progress);
   Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, engine);

@@ -86,8 +86,7 @@ class DatabaseEngine::Iterator final : public EngineIterator {
 };
 
 Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open(io::Disk& disk, const std::string& path) {
-  const Status sealed = check_seal(disk, path);
-  return sealed.ok() ? open(disk, path, true) : sealed;
+  return open(disk, path, true);
 }
 
 Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open_unchecked(io::Disk& disk, const std::string& path) {
@@ -96,7 +95,7 @@ Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open_unchecked(io::Disk&
 
 Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open(io::Disk& disk, const std::string& path, bool whole) {
   std::unique_ptr<DatabaseEngine> engine(new DatabaseEngine(disk, path));
-  Result<std::unique_ptr<Reader>> reader = Reader::open(disk, path);
+  Result<std::unique_ptr<Reader>> reader = whole ? open_verifying(disk, path) : Reader::open(disk, path);
   if (!reader.ok()) return reader.status();
   engine->size_bytes_ = (*reader)->size_bytes();
   if (!whole) (*reader)->skip_to(bucket_name(Bucket::kMeta));

@@ -180,6 +180,10 @@ class Reader::Walk {
   bool taken_ = false;  // the last step gave a row
 };
 
+Status seal_mismatch(const std::string& path) {
+  return {base::Code::kDataLoss, path + " does not match its checksum: it was damaged after a member had written it"};
+}
+
 Reader::Reader(std::unique_ptr<io::File> file, const Meta& meta) : file_(std::move(file)), meta_(meta) {}
 Reader::~Reader() = default;
 
@@ -189,11 +193,12 @@ Result<std::unique_ptr<Reader>> Reader::open(io::Disk& disk, const std::string& 
   return open(std::move(*file));
 }
 
-Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<io::File> file, Checksum checksum) {
+Result<std::unique_ptr<Reader>> Reader::open(std::unique_ptr<io::File> file, Checksum checksum, std::string path) {
   const Result<Meta> meta = read_meta(*file);
   if (!meta.ok()) return meta.status();
   std::unique_ptr<Reader> reader(new Reader(std::move(file), *meta));
   if (checksum == Checksum::kSum) reader->checksum_ = 0;
+  reader->path_ = std::move(path);
   if (Status listed = reader->list_buckets(); !listed.ok()) return listed;
   return reader;
 }
@@ -269,10 +274,12 @@ bool Reader::next() {
     walk_.reset();
     ++at_;
   }
+  if (status_.ok() && checksum_ && meta_.checksum && checksum_ != meta_.checksum) status_ = seal_mismatch(path_);
   return false;
 }
 
 void Reader::skip_to(std::string_view bucket, std::string_view key) {
+  checksum_.reset();
   for (; at_ < names_.size() && names_[at_] < bucket; ++at_) walk_.reset();
   if (at_ < names_.size() && names_[at_] == bucket && walk_ == nullptr) first_key_ = key;
 }

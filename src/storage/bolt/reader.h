@@ -24,15 +24,19 @@ inline constexpr size_t kDepthMax = 32;                 // of a tree
 inline constexpr size_t kBucketsMax = 1024;             // etcd has ten
 inline constexpr size_t kPageRunBytesMax = 512u << 20;  // a page with what belongs to it
 
+base::Status seal_mismatch(const std::string& path);
+
 // The size of the database that begins with `head`; nullopt if that is no meta page.
 std::optional<uint64_t> database_bytes(std::string_view head);
 
 class Reader final : public Rows {
  public:
+  // With kSum, a walk through all rows of a sealed file ends with kDataLoss unless its pages match the seal.
   enum class Checksum { kNone, kSum };
   // Chooses the newer good meta and lists the buckets. What is behind the last page (a snapshot's digest) is ignored.
-  // kDataLoss: no database, cut off, or damaged.
-  static base::Result<std::unique_ptr<Reader>> open(std::unique_ptr<io::File> file, Checksum checksum = Checksum::kNone);
+  // kDataLoss: no database, cut off, or damaged. `path` is for the error about the seal.
+  static base::Result<std::unique_ptr<Reader>> open(std::unique_ptr<io::File> file, Checksum checksum = Checksum::kNone,
+                                                    std::string path = {});
   static base::Result<std::unique_ptr<Reader>> open(io::Disk& disk, const std::string& path);
   ~Reader() override;
 
@@ -43,6 +47,9 @@ class Reader final : public Rows {
   uint64_t txid() const { return meta_.txid; }
   uint64_t page_bytes() const { return page_bytes_; }
   const Meta& meta() const { return meta_; }
+  // Of the pages that were read so far.
+  uint64_t read_bytes() const { return pages_read_ * page_bytes_; }
+  const io::File& file() const { return *file_; }
   // With Checksum::kSum: that of a seal (page.h), over the pages that were read so far.
   std::optional<uint64_t> checksum() const { return checksum_; }
   // Copies the database that was opened into an empty file, even if it has been continued since, and seals the copy. Does not
@@ -87,6 +94,7 @@ class Reader final : public Rows {
   const Meta meta_;
   const uint64_t page_bytes_ = meta_.page_bytes, root_ = meta_.root, end_ = meta_.end;
   std::optional<uint64_t> checksum_;
+  std::string path_;
   uint64_t pages_read_ = 0;  // more than there are: one is used twice
   std::vector<std::string> names_;
   std::vector<Bucket> buckets_;

@@ -7,7 +7,6 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "storage/bolt/reader.h"
 #include "storage/bolt/tree.h"
 
 namespace storage::bolt {
@@ -18,10 +17,6 @@ constexpr uint64_t kFileSealOffset = 2 * kWritePageBytes - kFileSealBytes;
 constexpr size_t kFileSealReadBytes = 256u << 10;
 
 using FileSeal = std::array<char, kFileSealBytes>;
-
-base::Status seal_mismatch(const std::string& path) {
-  return {base::Code::kDataLoss, path + " does not match its checksum: it was damaged after a member had written it"};
-}
 
 base::Result<std::optional<FileSeal>> read_file_seal(const io::File& file) {
   FileSeal seal{};
@@ -48,14 +43,13 @@ base::Status check_file_seal(const io::File& file, const std::string& path) {
   return size > kFileSealOffset && crc == base::load_le32(&(**seal)[kFileSealCrcAt]) ? base::Status() : seal_mismatch(path);
 }
 
-// The newest meta with the sum of its pages. kDataLoss also if its seal has another.
-base::Result<Meta> sum_pages(std::unique_ptr<io::File> file, const std::string& path) {
-  const base::Result<std::unique_ptr<Reader>> reader = Reader::open(std::move(file), Reader::Checksum::kSum);
+// The newest meta with the sum of its pages.
+base::Result<Meta> sum_pages(io::Disk& disk, const std::string& path) {
+  const base::Result<std::unique_ptr<Reader>> reader = open_verifying(disk, path);
   if (!reader.ok()) return reader.status();
   while ((*reader)->next()) continue;
   if (!(*reader)->status().ok()) return (*reader)->status();
   Meta meta = (*reader)->meta();
-  if (meta.checksum && meta.checksum != (*reader)->checksum()) return seal_mismatch(path);
   meta.checksum = (*reader)->checksum();
   return meta;
 }
@@ -77,19 +71,26 @@ base::Result<bool> is_sealed(io::Disk& disk, const std::string& path) {
   return seal.ok() ? base::Result<bool>(seal->has_value()) : seal.status();
 }
 
-base::Status check_seal(io::Disk& disk, const std::string& path) {
+base::Result<std::unique_ptr<Reader>> open_verifying(io::Disk& disk, const std::string& path) {
   base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  const base::Result<bool> in_meta = file.ok() ? has_sealed_meta(**file) : file.status();
-  if (!in_meta.ok()) return in_meta.status();
-  return *in_meta ? sum_pages(std::move(*file), path).status() : check_file_seal(**file, path);
+  return file.ok() ? open_verifying(std::move(*file), path) : file.status();
+}
+
+base::Result<std::unique_ptr<Reader>> open_verifying(std::unique_ptr<io::File> file, const std::string& path) {
+  const base::Result<bool> in_meta = has_sealed_meta(*file);
+  const base::Status sound = in_meta.ok() && !*in_meta ? check_file_seal(*file, path) : in_meta.status();
+  return sound.ok() ? Reader::open(std::move(file), Reader::Checksum::kSum, path) : sound;
+}
+
+base::Status check_seal(io::Disk& disk, const std::string& path) {
+  const base::Result<bool> sealed = is_sealed(disk, path);
+  return sealed.ok() && *sealed ? sum_pages(disk, path).status() : sealed.status();
 }
 
 base::Result<Meta> meta_with_checksum(io::Disk& disk, const std::string& path) {
-  base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
+  const base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
   const base::Result<Meta> meta = file.ok() ? read_meta(**file) : file.status();
-  if (!meta.ok() || meta->checksum) return meta;
-  const base::Status sound = check_file_seal(**file, path);
-  return sound.ok() ? sum_pages(std::move(*file), path) : sound;
+  return !meta.ok() || meta->checksum ? meta : sum_pages(disk, path);
 }
 
 }  // namespace storage::bolt
