@@ -114,26 +114,28 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const disc
   if (Status padded = write_padding(out); !padded.ok()) return padded;
   out.self = NodeId(metadata.nodeid());
   out.cluster_id = metadata.clusterid();
-  if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
-    // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
-    Result<discovery::Bootstrap> identity = Status(Code::kDataLoss, "cannot read " + config.paths().first_start());
-    if (!config.is_auto()) {
-      identity = discovery::bootstrap(config, ask, nullptr, discovery::LogState::kEmpty);
-    } else if (files.marks.first_start) {
-      identity = *files.marks.first_start;
-    }
-    if (!identity.ok()) return identity.status();
-    if (identity->self != out.self || identity->cluster_id != out.cluster_id) {
-      return Status(Code::kInvalidArgument,
-                    "the empty log in " + config.effective_wal_dir() + " belongs to member " + base::hex(out.self.value()) +
-                        " of cluster " + base::hex(out.cluster_id) +
-                        ", but the flags name another; use an empty data directory or the original flags");
-    }
-    if (Status safe = check_releases_for_join(config, ask, *identity); !safe.ok()) return safe;
-    out.bootstrap_members = std::move(identity->founders);
-    out.existing_members = std::move(identity->existing);
-  }
   return out;
+}
+
+// The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
+Status repeat_bootstrap(const cluster::Config& config, const discovery::PeerGetter& ask, DataDir* out) {
+  Result<discovery::Bootstrap> identity = Status(Code::kDataLoss, "cannot read " + config.paths().first_start());
+  if (!config.is_auto()) {
+    identity = discovery::bootstrap(config, ask, nullptr, discovery::LogState::kEmpty);
+  } else if (out->marks.first_start) {
+    identity = *out->marks.first_start;
+  }
+  if (!identity.ok()) return identity.status();
+  if (identity->self != out->self || identity->cluster_id != out->cluster_id) {
+    return Status(Code::kInvalidArgument,
+                  "the empty log in " + config.effective_wal_dir() + " belongs to member " + base::hex(out->self.value()) +
+                      " of cluster " + base::hex(out->cluster_id) +
+                      ", but the flags name another; use an empty data directory or the original flags");
+  }
+  if (Status safe = check_releases_for_join(config, ask, *identity); !safe.ok()) return safe;
+  out->bootstrap_members = std::move(identity->founders);
+  out->existing_members = std::move(identity->existing);
+  return {};
 }
 
 // The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
@@ -168,10 +170,10 @@ Status reconcile_members(const cluster::Config& config, io::Disk& disk, const Da
 }
 
 // Opens the store for the log in `out`, and finishes what an earlier process has left undone.
-Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool had_log,
+Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool imports_database,
                           LegacyStore* legacy, DataDir* out) {
   const std::string store_dir = config.paths().store();
-  if (had_log && store.kind == FoundStore::Kind::kDatabase) {
+  if (imports_database) {
     if (Status taken = take_over(config, disk, store.path, legacy); !taken.ok()) return taken;
     out->marks.store = {};
     out->is_imported = true;
@@ -275,7 +277,7 @@ Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk) 
   return {};
 }
 
-Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask,
+Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask, Opening opening,
                               SurveyedFiles files) {
   Status status = make_member_dirs(config, disk);
   if (!status.ok()) return status;
@@ -285,14 +287,15 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   Result<DataDir> out = had_log ? reopen(config, disk, ask, files) : create_first_log(config, disk, ask);
   if (!out.ok()) return out;
   out->marks = std::move(files.marks);
-  if (!files.store.follows_go()) files.store.lock.reset();  // The engine takes it.
-  status = open_store_for_log(config, disk, files.store, had_log, &files.legacy, &*out);
+  if (had_log && opening.is_first_start()) status = repeat_bootstrap(config, ask, &*out);
   if (!status.ok()) return status;
-  const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !had_log;
-  if (is_first_start) {
+  if (!files.store.follows_go()) files.store.lock.reset();  // The engine takes it.
+  status = open_store_for_log(config, disk, files.store, opening.imports_database, &files.legacy, &*out);
+  if (!status.ok()) return status;
+  if (opening.is_first_start()) {
     base::log::info("starting local member",
                     {{"local-member-id", base::hex(out->self.value())}, {"cluster-id", base::hex(out->cluster_id)}});
-  } else if (config.force_new_cluster) {
+  } else if (opening.kind == Opening::Kind::kForce) {
     Status forced = force_new_cluster(&*out);
     if (forced.ok()) forced = Markers(disk, config.member_dir()).set_exclusion(std::nullopt);
     if (!forced.ok()) return forced;

@@ -40,6 +40,16 @@ struct DataDir {
   base::Index forced_after;  // --force-new-cluster has just removed the other members after this entry; 0: not so
 };
 
+// What lifecycle/start/plan.h has chosen.
+struct Opening {
+  enum class Kind { kFound, kJoin, kRestart, kForce };
+  Kind kind;
+  bool imports_database = false;  // member/snap/db becomes the store
+
+  // There is no log yet, or its first start ended before any entry was durable.
+  bool is_first_start() const { return kind == Kind::kFound || kind == Kind::kJoin; }
+};
+
 // The options with which a member opens its log and its store.
 storage::WalOptions wal_options(const cluster::Config& config);
 storage::LevelDbOptions store_options(const cluster::Config& config);
@@ -52,7 +62,7 @@ base::Result<bool> has_log(const cluster::Config& config, io::Disk& disk);
 // Errors have etcd's texts; for corruption they name the file and the remedy. `ask` queries other members.
 // REQUIRES: the survey that has read `files` has found no fault in them.
 base::Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask,
-                                    SurveyedFiles files);
+                                    Opening opening, SurveyedFiles files);
 
 // For a store whose member/snap an operator has removed: the member is to rebuild its data from the log, as Go etcd would.
 base::Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk);

@@ -372,12 +372,10 @@ class StoreFinder {
     if (!database_.ok()) return beside_unreadable_database(log);
 
     const Candidates candidates{disk_, config_, log, open_store_, ours_, *database_, is_ahead, is_export_};
-    const Result<bool> uses_database = candidates.prefers_database();
-    if (is_export_ && database_->is_sealed && !is_store_open()) {
-      if (uses_database.ok() && *uses_database) search_.database = DatabaseRole::kWholeExport;
-    } else if (!uses_database.ok() || *uses_database) {
-      return uses_database.ok() ? std::move(database_) : uses_database.status();
-    }
+    // An export replaces a store that cannot be opened only in a repair.
+    const Result<bool> uses_database =
+        is_export_ && database_->is_sealed && !is_store_open() ? false : candidates.prefers_database();
+    if (!uses_database.ok() || *uses_database) return uses_database.ok() ? std::move(database_) : uses_database.status();
     if (!ours_.ok() && candidates.database_fit.ok()) {
       return Status(ours_.status().code(),
                     std::string(ours_.status().text()) + "; to start on " + database_->path + " and the log instead, move " +
@@ -392,11 +390,6 @@ class StoreFinder {
       if (!is_unchanged.ok() && !storage::is_damage(is_unchanged.status()))
         return cannot_choose(config_, is_unchanged.status());
       if (is_unchanged.ok() && !*is_unchanged) return lost_results("is not the database that it has used");
-    }
-    // A store that opens may still have a damaged table.
-    if (is_export_ && is_store_open() && candidates.database_fit.ok() && database_->head.index == ours_->head.index &&
-        database_->head.index >= log.state.commit) {
-      search_.database = DatabaseRole::kWholeExport;
     }
     if (is_ahead) {
       base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",

@@ -35,8 +35,7 @@ struct FoundStore {
 // What member/snap/db means for a repair of the store.
 enum class DatabaseRole {
   kNone,
-  kExport,       // Go etcd has not run here since this program has
-  kWholeExport,  // the same, and it has every committed entry
+  kExport,  // Go etcd has not run here since this program has
   // Go etcd has applied entries that the store lacks, and its database cannot be used. Our replay of them need not give Go's
   // results, so only a peer can tell what was served.
   kLostResults,

@@ -7,6 +7,7 @@
 #include "datadir/received_database.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/snapshot_file.h"
+#include "io/overlay_disk.h"
 #include "mvcc/index/store_image.h"
 #include "mvcc/revision.h"
 #include "storage/backend.h"
@@ -54,6 +55,20 @@ Result<bool> has_earlier_rows(const storage::Engine& file, const storage::Engine
   return agrees && newest_erased <= std::max<int64_t>(image.compact_revision(), 0);
 }
 
+// Whether the file has the last revision of the store, or has compacted it. Histories differ at their ends.
+Result<bool> has_last_row_of(const storage::Engine& store, const storage::Engine& file) {
+  const std::unique_ptr<storage::EngineIterator> last = store.iterate();
+  last->seek_to_last_before(storage::bucket_end(storage::Bucket::kKey));
+  const std::optional<mvcc::ParsedRowKey> key = last->valid() ? mvcc::parse_row_key(last->key()) : std::nullopt;
+  if (!key) return last->status().ok() ? Result<bool>(true) : last->status();
+  std::string copy;
+  const Result<bool> found = file.get(last->key(), &copy);
+  if (!found.ok() || *found) return found.ok() ? Result<bool>(copy == last->value()) : found;
+  mvcc::StoreImage image;
+  const Status read = mvcc::read_compactions(storage::View({}, file, file.snapshot()), &image);
+  return read.ok() ? Result<bool>(key->revision.main <= image.compact_revision()) : read;
+}
+
 }  // namespace
 
 ExportMode export_mode(const cluster::Config& config) {
@@ -73,6 +88,19 @@ Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const sto
   // A database of Go etcd may share its first rows with the store, and hold the only copy of later ones.
   const Result<bool> is_export = storage::bolt::is_sealed(disk, path);
   return is_export.ok() ? has_earlier_rows(**file, store, *is_export) : is_export;
+}
+
+bool is_foreign_export(io::Disk& disk, const cluster::Config& config) {
+  const std::string path = config.paths().database();
+  io::OverlayDisk unchanged(disk);
+  const auto store = storage::LevelDbEngine::open(unchanged, config.paths().store(), store_options(config));
+  const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, path);
+  if (!store.ok() || !file.ok()) return false;
+  const Result<StoreHead> in_store = read_store_head(**store), in_file = read_store_head(**file);
+  if (!in_store.ok() || !in_file.ok() || !in_store->holds_data()) return false;
+  const Result<bool> agree =
+      in_file->index > in_store->index ? has_last_row_of(**store, **file) : is_earlier_state(disk, path, **store);
+  return agree.ok() && !*agree && storage::bolt::check_seal(disk, path).ok();
 }
 
 bool gives_way(ExportMode mode, uint64_t bytes) { return mode == ExportMode::kAutomatic && bytes > kSmallExportBytes; }

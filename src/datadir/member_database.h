@@ -25,6 +25,10 @@ ExportMode export_mode(const cluster::Config& config);
 // it reads a few megabytes at most.
 base::Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const storage::Engine& store);
 
+// Whether the store, as far as it can be read, shows that the sound export beside it is of another history. Either may be
+// ahead.
+bool is_foreign_export(io::Disk& disk, const cluster::Config& config);
+
 // Whether an export of `bytes` is deleted when the member needs its room.
 bool gives_way(ExportMode mode, uint64_t bytes);
 // A running member does that while clients may write less than this, and has a new one only if they may write more.

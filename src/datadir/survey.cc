@@ -7,6 +7,7 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/force_new_cluster.h"
+#include "datadir/proof/log_verdict.h"
 #include "datadir/read_errors.h"
 #include "datadir/repair/reached_index.h"
 #include "datadir/repair/set_aside.h"
@@ -16,7 +17,6 @@
 #include "datadir/upgrade.h"
 #include "etcdserver.pb.h"
 #include "storage/damage.h"
-#include "storage/recovery_advice.h"
 #include "storage/snap/snap.h"
 #include "wire/codec.h"
 
@@ -155,7 +155,7 @@ class Surveyor {
                                           : storage::Wal::read_newest(disk_, config_.effective_wal_dir(), wal_options(config_));
     if (read.ok() && files_.store.follows_go()) read = complete_old_log(disk_, config_, files_.store.head, std::move(*read));
     if (read.ok()) {
-      judge_log(read->contents);
+      inspect_log(read->contents);
       files_.log = std::move(*read);
     } else {
       set_unreadable(read.status());
@@ -185,28 +185,20 @@ class Surveyor {
     return check_log_reaches(reached, log.start.index + log.entries.size(), config_.effective_wal_dir());
   }
 
-  // A log is damaged if it has lost entries: it is cut short, or the store or its remains are ahead of it, or the store
-  // contradicts it. A member with such a log must not vote again.
-  void judge_log(const storage::WalContents& log) {
-    const std::string dir = config_.effective_wal_dir();
+  void inspect_log(const storage::WalContents& log) {
     const StoreHead& head = files_.store.head;
     const bool has_store = out_.store.error.ok();
-    Status misfit = has_store ? check_fit(log) : Status(), damage;
     etcdserverpb::Metadata metadata;
-    if (!metadata.ParseFromString(log.metadata) || metadata.nodeid() == 0) {
-      damage = Status(Code::kDataLoss, "wal: the metadata record in " + dir + " does not name a member; " +
-                                           std::string(storage::kRecoveryAdvice));
-      if (misfit.ok()) misfit = damage;
-    } else if (log.is_shortened && !files_.store.may_have_short_log() && !config_.unsafe_no_fsync) {
-      damage = Status(Code::kDataLoss, "the last file of the log in " + dir + " ends inside a record");
-    } else if (Status lost = check_remains(log); !lost.ok()) {
-      damage = misfit = std::move(lost);
-      if (!has_store) out_.store.error = out_.store.error.with_context(cause_of(damage));
-    } else if (has_store && head.index >= log.start.index && !head.is_installing) {
-      damage = misfit;
-    }
-    damage.ok() ? describe_log(log, metadata) : set_unreadable(damage);
-    out_.log.misfit = misfit;
+    const LogChecks checks{.names_member = metadata.ParseFromString(log.metadata) && metadata.nodeid() != 0,
+                           .is_cut_short = log.is_shortened && !files_.store.may_have_short_log() && !config_.unsafe_no_fsync,
+                           .remains = check_remains(log),
+                           .fit = has_store ? check_fit(log) : Status(),
+                           .store_is_within_log = has_store && head.index >= log.start.index && !head.is_installing};
+    const LogVerdict verdict = judge_log(checks, config_.effective_wal_dir());
+    out_.log.is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
+    verdict.damage.ok() ? describe_log(log, metadata) : set_unreadable(verdict.damage);
+    out_.log.misfit = verdict.misfit;
+    if (!has_store && !checks.remains.ok()) out_.store.error = out_.store.error.with_context(cause_of(checks.remains));
   }
 
   void describe_log(const storage::WalContents& log, const etcdserverpb::Metadata& metadata) {
@@ -220,7 +212,6 @@ class Surveyor {
     facts.last_index = log.entries.empty() ? log.start.index : log.entries.back().index;
     const auto last_write = std::find_if(log.entries.rbegin(), log.entries.rend(), is_client_write);
     facts.last_write = last_write == log.entries.rend() ? log.start.index : last_write->index;
-    facts.is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     facts.is_shortened = log.is_shortened;
     const raft::ConfState at_start = members_at(disk_, paths_.snap(), log.start);
     if (log.entries.empty() && log.start.term == base::Term(1)) facts.restored_voters = at_start.voters;

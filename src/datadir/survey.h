@@ -38,6 +38,7 @@ struct Survey {
     base::Status misfit;
     bool is_at_default_place = false;  // there is one in member/wal, although --wal-dir may name another place
     std::string fingerprint;           // log_fingerprint(); only for --initial-cluster-state auto
+    bool is_empty = false;
 
     // --- kSound only ---
     base::NodeId self;
@@ -46,8 +47,7 @@ struct Survey {
     base::Index start;  // of its newest snapshot
     base::Index last_index;
     base::Term last_term;
-    base::Index last_write;  // no later entry is a client's write
-    bool is_empty = false;
+    base::Index last_write;     // no later entry is a client's write
     bool is_shortened = false;  // see storage::WalContents
     // Set if the log is as a restore leaves it: a snapshot of the founders' entries, and nothing after it.
     std::vector<base::NodeId> restored_voters;

@@ -336,17 +336,6 @@ class MemDisk::Handle final : public CachedFile {
     return read(offset, into, n, /*uses_cache=*/false);
   }
 
-  Status mark_dirty(uint64_t offset) override {
-    const std::lock_guard hold(state_->mutex);
-    if (Status refused = begin("madvise"); !refused.ok()) return refused;
-    const auto it = node_->pages.find(offset / kPageBytes);
-    if (it == node_->pages.end()) return {};
-    if (it->second.fails()) return io_error("madvise", path_);
-    it->second.dirty = kAllSectors;
-    node_->dirty_pages.insert(it->first);
-    return {};
-  }
-
   Status write_at(uint64_t offset, std::string_view bytes) override {
     const std::lock_guard hold(state_->mutex);
     if (Status refused = begin("write"); !refused.ok()) return refused;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <functional>
 #include <memory>
 #include <string_view>
 
@@ -18,12 +17,9 @@ constexpr size_t kComparedBytes = 256u << 10;
 
 class CacheComparison {
  public:
-  // An error ends the comparison.
-  using OnStale = std::function<Status(uint64_t offset, const Status& fault)>;
-
   CacheComparison(CachedFile& file, const std::string& path) : file_(file), path_(path) {}
 
-  Status run(uint64_t begin, uint64_t end, const OnStale& on_stale) {
+  Status run(uint64_t begin, uint64_t end) {
     const Result<uint64_t> size = file_.size();
     if (!size.ok()) return size.status();
     end = std::min(end, *size);
@@ -33,8 +29,7 @@ class CacheComparison {
       if (stored.status().code() == Code::kUnimplemented) return {};
       if (stored.ok() && *stored == read_cache(piece, blocks * kFileBlockBytes)) continue;
       for (uint64_t at = piece; at < piece + blocks * kFileBlockBytes; at += kFileBlockBytes) {
-        const Status fault = compare_block(at);
-        if (Status next = fault.ok() ? fault : on_stale(at, fault); !next.ok()) return next;
+        if (Status same = compare_block(at); !same.ok()) return same;
       }
     }
     return {};
@@ -82,21 +77,7 @@ Status check_device_matches_cache(Disk& disk, const std::string& path, uint64_t 
   if (!opened.ok()) return opened.status().code() == Code::kNotFound ? Status() : opened.status();
   auto* const file = dynamic_cast<CachedFile*>(opened->get());
   if (file == nullptr) return {};
-  return CacheComparison(*file, path).run(begin, end, [](uint64_t, const Status& fault) { return fault; });
-}
-
-Result<size_t> write_back_stale_blocks(Disk& disk, const std::string& path) {
-  const Result<std::unique_ptr<File>> opened = disk.open(path, OpenMode::kReadWrite);
-  if (!opened.ok()) return opened.status();
-  auto* const file = dynamic_cast<CachedFile*>(opened->get());
-  size_t count = 0;
-  if (file == nullptr) return count;
-  Status done = CacheComparison(*file, path).run(0, UINT64_MAX, [&](uint64_t offset, const Status&) {
-    ++count;
-    return file->mark_dirty(offset);
-  });
-  if (done.ok() && count > 0) done = file->sync();
-  return done.ok() ? Result<size_t>(count) : done;
+  return CacheComparison(*file, path).run(begin, end);
 }
 
 }  // namespace io

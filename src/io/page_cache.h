@@ -1,5 +1,5 @@
 // Finds blocks that have gone bad on the device while the page cache still holds them. Reads succeed until the cache drops such
-// a stale block, and until then the cache may have the only right copy. So nothing here evicts a page. Blocking.
+// a stale block, and until then the member serves from the right copy. So nothing here evicts a page. Blocking.
 //
 // The file may be written meanwhile. Where a file system cannot read past its cache, or a Disk wraps its files, no block is
 // stale.
@@ -22,18 +22,12 @@ inline constexpr size_t kFileBlockBytes = 4096;
 // REQUIRES: `begin` is a multiple of kFileBlockBytes.
 base::Status check_device_matches_cache(Disk& disk, const std::string& path, uint64_t begin, uint64_t end);
 
-// Writes the cached copy of each stale block to the device, durably, and returns their number. The caller has verified the
-// file's checksums, or this could spread a fault of the memory. kUnimplemented before Linux 5.14.
-base::Result<size_t> write_back_stale_blocks(Disk& disk, const std::string& path);
-
 // What the files of a Disk implement for this. One thread at a time, also for reads.
 class CachedFile : public File {
  public:
   // As read_at(), but from the device, after pending writes of that range. kUnimplemented if the file system cannot.
   // REQUIRES: all three arguments are multiples of kFileBlockBytes.
   virtual base::Result<size_t> read_device(uint64_t offset, char* into, size_t n) = 0;
-  // The next sync() writes the block at `offset`, with whatever the cache holds then. REQUIRES: opened for writing.
-  virtual base::Status mark_dirty(uint64_t offset) = 0;
 };
 
 }  // namespace io

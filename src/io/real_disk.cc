@@ -3,7 +3,6 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/file.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
@@ -94,9 +93,6 @@ ssize_t pread_no_wait(int fd, char* into, size_t n, uint64_t offset) {
   return retry([&] { return ::preadv2(fd, &buffer, 1, static_cast<off_t>(offset), RWF_NOWAIT); });
 }
 
-// MADV_POPULATE_WRITE, which the headers of older C libraries lack.
-constexpr int kPopulateWrite = 23;
-
 class RealFile final : public CachedFile {
  public:
   RealFile(int fd, std::string path) : fd_(fd), path_(std::move(path)) {}
@@ -160,19 +156,6 @@ class RealFile final : public CachedFile {
     if (got >= 0) return static_cast<size_t>(got);
     if (is_unsupported(error)) return Status(Code::kUnimplemented, "read " + path_ + ": cannot bypass the page cache");
     return trouble("read", path_, error);
-  }
-
-  // A write fault without a write. Reading the block and writing it again could undo another thread's write.
-  Status mark_dirty(uint64_t offset) override {
-    const auto page_bytes = static_cast<size_t>(::sysconf(_SC_PAGESIZE));
-    const auto start = static_cast<off_t>(offset - offset % page_bytes);
-    void* const page = ::mmap(nullptr, page_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd_, start);
-    if (page == MAP_FAILED) return trouble("mmap", path_, errno);
-    const int error = ::madvise(page, page_bytes, kPopulateWrite) == 0 ? 0 : errno;
-    ::munmap(page, page_bytes);
-    if (is_unsupported(error))
-      return Status(Code::kUnimplemented, "madvise " + path_ + ": this kernel cannot write a page back");
-    return error == 0 ? Status() : trouble("madvise", path_, error);
   }
 
   Status write_at(uint64_t offset, std::string_view bytes) override {

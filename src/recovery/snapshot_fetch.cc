@@ -49,8 +49,20 @@ class Download {
     return digest_.finish() == buffer_ ? Status() : Status(Code::kDataLoss, "the snapshot does not match its digest");
   }
 
+  // What a transfer that has ended with `result` means for the repair.
+  RepairResult judge(RepairResult result) const {
+    if (has_disk_failed_) result.outcome = Outcome::kLocalFault;
+    return result;
+  }
+
  private:
   Status write() {
+    Status written = write_buffer();
+    has_disk_failed_ = !written.ok();
+    return written;
+  }
+
+  Status write_buffer() {
     if (file_ == nullptr) {
       Result<std::unique_ptr<io::File>> file = disk_.open(path_, io::OpenMode::kTruncate);
       if (!file.ok()) return file.status();
@@ -73,6 +85,7 @@ class Download {
   datadir::Sha256 digest_;
   std::string buffer_;  // its last bytes may be the digest
   uint64_t size_bytes_ = 0;
+  bool has_disk_failed_ = false;
 };
 
 // --- the peer port ---
@@ -141,7 +154,8 @@ RepairResult fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_
   const std::unique_ptr<peer::Dialer> dialer = peer::make_dialer(loop, dial_options);
   peer::HttpClient client(*dialer, timers);
   Download download(disk, request);
-  return net::run_blocking(loop, "repair", read_snapshot_and_close(&client, &timers, url, proof, &request, &download));
+  return download.judge(
+      net::run_blocking(loop, "repair", read_snapshot_and_close(&client, &timers, url, proof, &request, &download)));
 }
 
 // A peer that only --initial-cluster names has no known id. kNoNode: it does not tell, as Go etcd does not.
@@ -174,7 +188,7 @@ Result<Term> term_of_healthy_member(client::Client& client, const base::Clock& c
   return Term(status.raftterm());
 }
 
-Result<Term> fetch_from_client_port(io::Disk& disk, const std::string& url, client::TlsFiles tls,
+RepairResult fetch_from_client_port(io::Disk& disk, const std::string& url, client::TlsFiles tls,
                                     const SnapshotRequest& request) {
   const base::RealClock clock;
   asio::io_context loop{1};
@@ -195,7 +209,7 @@ Result<Term> fetch_from_client_port(io::Disk& disk, const std::string& url, clie
   Status done = (*client)->read_stream("/etcdserverpb.Maintenance/Snapshot", etcdserverpb::SnapshotRequest(), std::nullopt,
                                        on_message, kTransferStallMax);
   if (done.ok()) done = download.finish();
-  if (!done.ok()) return done;
+  if (!done.ok()) return download.judge(done);
   return term_of_healthy_member(**client, clock, request.plan.cluster_id);
 }
 
@@ -214,13 +228,12 @@ RepairResult fetch_through_client_urls(const cluster::Config& config, io::Disk& 
   std::string why = "it has no client URL";
   for (const cluster::Member& member : listed->members) {
     if (member.id != request.peer.id && std::ranges::count(member.peer_urls, peer_url) == 0) continue;
-    if (Status confirmed = find_witness(dial_options, request.plan, member); !confirmed.ok())
-      return {Outcome::kUnconfirmed, confirmed};
+    if (Status confirmed = find_witness(dial_options, request.plan, member); !confirmed.ok()) return confirmed;
     for (const std::string& client_url : member.client_urls) {
       for (client::TlsFiles& tls : discovery::client_identities(config, client_url)) {
-        Result<Term> fetched = fetch_from_client_port(disk, client_url, std::move(tls), request);
-        if (fetched.ok() || fetched.status().code() == Code::kResourceExhausted) return fetched;
-        why = client_url + " gives no snapshot: " + std::string(fetched.status().text());
+        RepairResult fetched = fetch_from_client_port(disk, client_url, std::move(tls), request);
+        if (fetched.ok() || fetched.outcome == Outcome::kLocalFault) return fetched;
+        why = client_url + " gives no snapshot: " + std::string(fetched.error.text());
       }
     }
   }

@@ -82,19 +82,19 @@ void verify_bootstrap(const LocalState& local, const std::vector<Contact>& conta
 
 }  // namespace
 
-Status Starter::open(const datadir::Survey& survey) {
-  if (started_at_) return inspect(survey);
+Status Starter::open(const datadir::Survey& survey, bool draws_cluster_id) {
+  if (started_at_) return inspect(survey, draws_cluster_id);
   Result<net::UrlsMap> founders = parse_founders(config_.initial_cluster);
   if (!founders.ok()) return founders.status();
   local_.founders = std::move(*founders);
   for (const auto& [name, urls] : local_.founders) contacts_.push_back({.founder_name = name, .urls = net::texts(urls)});
-  if (Status inspected = inspect(survey); !inspected.ok()) return inspected;
+  if (Status inspected = inspect(survey, draws_cluster_id); !inspected.ok()) return inspected;
   for (const std::vector<std::string>& urls : survey.marks.seen_addresses) add_contact(urls);
   contacts_saved_ = contacts_.size();
   return {};
 }
 
-Status Starter::inspect(const datadir::Survey& survey) {
+Status Starter::inspect(const datadir::Survey& survey, bool draws_cluster_id) {
   const bool has_listened = local_.has_listened;
   const std::string earlier_damage = local_.damage;
   unsaved_.reset();
@@ -113,11 +113,7 @@ Status Starter::inspect(const datadir::Survey& survey) {
   describe_volume(config_, survey, &local_);
   log_fingerprint_ = survey.log.fingerprint;
   next_inspection_ = parts_.loop.clock().now() + std::max(kInspectionPauseMin, kInspectionPauseFactor * survey.took);
-  // A restore computes the ids from the flags, so each one would get the same. A forced start finds longer logs by that id.
-  const size_t voters = local_.restored_voters.size();
-  const bool needs_id = voters == 1 ? local_.own.cluster_id == cluster::cluster_id({local_.own.id})
-                                    : voters > 1 && !local_.is_forced && !survey.marks.is_renamed;
-  if (Status renamed = needs_id ? rename_cluster(rng_.next() | 1) : Status(); !renamed.ok()) return renamed;
+  if (Status renamed = draws_cluster_id ? rename_cluster(rng_.next() | 1) : Status(); !renamed.ok()) return renamed;
   for (const cluster::Member& peer : local_.own.members) add_contact(peer.peer_urls);
   if (!local_.own.members.empty() && !share_address(local_.known_as.peer_urls, local_.own.peer_urls)) {
     add_contact(local_.known_as.peer_urls);
@@ -220,7 +216,8 @@ void Starter::on_report(size_t contact, Result<Report> answer) {
 }
 
 // An operator may restore a backup into the directory of a waiting member, whether it was empty or its data was moved away. And
-// a log may have seemed damaged only because its storage failed for a moment.
+// a log may have seemed damaged only because its storage failed for a moment. The operator chooses a history by deleting its
+// exclusion.
 bool Starter::is_survey_outdated() {
   const std::string fingerprint = datadir::log_fingerprint(config_, parts_.disk);
   const bool is_new = std::exchange(log_fingerprint_, fingerprint) != fingerprint;
@@ -229,6 +226,8 @@ bool Starter::is_survey_outdated() {
     base::log::info("found a log in the data directory", {{"wal-dir", config_.effective_wal_dir()}});
     local_.has_listened = false;
   }
+  const bool is_stored = local_.exclusion && !local_.is_excluded_as(datadir::Exclusion::Kind::kRemoved);
+  if (is_stored && parts_.disk.stat(config_.paths().exclusion()).status().code() == Code::kNotFound) return true;
   return is_new || (local_.volume == VolumeState::kDamaged && parts_.loop.clock().now() >= next_inspection_);
 }
 
@@ -246,12 +245,6 @@ void Starter::step() {
   if (const Status saved = save_markers(); !saved.ok()) {
     return wait("cannot write to the data directory: " + std::string(saved.text()),
                 "free some space, or fix the disk; a restart would forget what this member has learned");
-  }
-  // The operator has chosen this history.
-  const bool is_stored = local_.exclusion && !local_.is_excluded_as(datadir::Exclusion::Kind::kRemoved);
-  if (is_stored && !log_fingerprint_.empty() &&
-      parts_.disk.stat(config_.paths().exclusion()).status().code() == Code::kNotFound) {
-    local_.exclusion.reset();
   }
   // A quorum may consist of members that the log does not know yet.
   if (local_.is_forced && contacts_asked_ < contacts_.size()) return begin_round();

@@ -50,8 +50,8 @@ class Starter {
 
   Starter(const cluster::Config& config, Parts parts) : config_(config), parts_(std::move(parts)), rng_(parts_.seed) {}
 
-  // Takes in the flags and the survey. Blocking.
-  base::Status open(const datadir::Survey& survey);
+  // Takes in the flags and the survey, and gives the log a random cluster id if the plan asks for that. Blocking.
+  base::Status open(const datadir::Survey& survey, bool draws_cluster_id);
   // Gets answers to that survey. REQUIRES: open() succeeded.
   void ask(Done done);
   // Carries out the decision, and then asks again if that is needed. REQUIRES: it is about the answers just given.
@@ -68,7 +68,7 @@ class Starter {
   const std::string& reason() const { return reason_; }
 
  private:
-  base::Status inspect(const datadir::Survey& survey);
+  base::Status inspect(const datadir::Survey& survey, bool draws_cluster_id);
   base::Status rename_cluster(uint64_t cluster_id);
   void add_contact(const std::vector<std::string>& urls);
   void begin_round();

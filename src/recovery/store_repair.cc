@@ -1,6 +1,7 @@
 #include "recovery/store_repair.h"
 
 #include <algorithm>
+#include <span>
 
 #include "base/bytes.h"
 #include "base/log.h"
@@ -8,20 +9,22 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/member_database.h"
+#include "datadir/proof/log_match.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/past_repairs.h"
+#include "datadir/repair/recent_writes.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
-#include "datadir/repair/store_from_log.h"
 #include "datadir/store_head.h"
 #include "datadir/store_replacement.h"
 #include "datadir/takeover/stale_members.h"
 #include "datadir/verdict.h"
-#include "io/overlay_disk.h"
 #include "io/tree.h"
 #include "recovery/store_catch_up.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/bolt/seal.h"
+#include "storage/memory_engine.h"
 #include "storage/snap/snap.h"
 
 namespace recovery {
@@ -53,60 +56,110 @@ Status check_same_lineage(const storage::WalContents& log, const storage::SnapFi
                            " contradicts this member's log; one of the two was restored from a backup");
 }
 
+// A database that the log continues, or that continues the log.
+class FittingDatabase {
+ public:
+  FittingDatabase(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan, std::string database_path)
+      : path(std::move(database_path)), config_(config), disk_(disk), plan_(plan) {}
+
+  RepairResult examine() {
+    if (RepairResult described = describe(); !described.ok()) return described;
+    const std::string wal_dir = config_.effective_wal_dir();
+    Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir, datadir::wal_options(config_));
+    if (!read.ok()) return read.status();
+    log = std::move(*read);
+    if (snapshot.index >= log.contents.start.index) return check_same_lineage(log.contents, snapshot);
+    Result<datadir::OlderEntries> older = datadir::OlderEntries::find(disk_, wal_dir, snapshot.index, log.contents.start);
+    if (!older.ok()) return older.status();
+    storage::WalContents older_log;  // as it was at the database's last entry
+    older_log.start = missing.emplace(std::move(*older)).start();
+    return check_same_lineage(older_log, snapshot);
+  }
+
+  // A peer vouches for its snapshot. For member/snap/db, its seal, the store and the log must do that.
+  RepairResult examine_as_own() {
+    VERIFY(plan_.trusts_own_files);
+    const Result<bool> is_sealed = storage::bolt::is_sealed(disk_, path);
+    if (!is_sealed.ok() || !*is_sealed) return is_sealed.ok() ? unusable_snapshot("it has no checksum") : is_sealed.status();
+    if (Status sound = storage::bolt::check_seal(disk_, path); !sound.ok()) return sound;
+    if (RepairResult fits = examine(); !fits.ok()) return fits;
+    if (snapshot.index > plan_.last_index) return unusable_snapshot("it is ahead of the log");
+    const Result<bool> is_explained = is_explained_by_log();
+    if (!is_explained.ok()) return is_explained.status();
+    return *is_explained && !datadir::is_foreign_export(disk_, config_) ? Status()
+                                                                        : unusable_snapshot("it is of another history");
+  }
+
+  const std::string path;
+  storage::SnapFile snapshot;  // the database as a Raft snapshot
+  storage::Wal::Read log;
+  std::optional<datadir::OlderEntries> missing;  // between the two
+
+ private:
+  RepairResult describe() {
+    if (Status usable = datadir::check_received_database(disk_, path); !usable.ok()) return usable;
+    const auto database = storage::bolt::DatabaseEngine::open_unchecked(disk_, path);
+    if (!database.ok()) return database.status();
+    const Result<datadir::StoreHead> head = datadir::read_store_head(**database);
+    if (!head.ok()) return head.status();
+    // A member's first file is from before its first entry.
+    if (head->index == Index(0) && plan_.source != RepairSource::kPeers) return Status();
+    if (head->index == Index(0) || head->term == Term(0)) return unusable_snapshot("its snapshot names no applied entry");
+    storage::Backend rows(**database);
+    std::set<base::NodeId> known{plan_.self};
+    for (const cluster::Member& peer : plan_.peers) known.insert(peer.id);
+    if (Status dropped = datadir::drop_foreign_members(rows, known); !dropped.ok()) return dropped;
+    cluster::Membership membership(rows, plan_.self, plan_.cluster_id, 0);
+    if (Status read = membership.recover(); !read.ok()) return read;
+    if (membership.is_removed(plan_.self))
+      return {Outcome::kRemoved, unusable_snapshot("this member was removed from the cluster")};
+    if (membership.find(plan_.self) == nullptr) return unusable_snapshot("its snapshot does not list this member");
+    snapshot = {head->index, head->term, membership.conf_state(), cluster::v2_store_json(membership)};
+    return Status();
+  }
+
+  // Only a log that begins at the first entry can deny that.
+  Result<bool> is_explained_by_log() const {
+    if (log.contents.start.index > Index(0)) return true;
+    const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk_, path);
+    const auto entries = std::span(log.contents.entries).first(std::min(snapshot.index.value(), log.contents.entries.size()));
+    return file.ok() ? datadir::can_follow(storage::MemoryEngine(), entries, **file) : file.status();
+  }
+
+  const cluster::Config& config_;
+  io::Disk& disk_;
+  const RepairPlan& plan_;
+};
+
 class StoreReplacement {
  public:
   StoreReplacement(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan)
       : config_(config), disk_(disk), clock_(clock), plan_(plan) {}
 
-  RepairResult from_peer(const cluster::Member& peer, const std::string& name, Index applied_min, const FetchSnapshot& fetch) {
-    const auto make_room = [this] { return make_room_for_repair(config_, disk_, plan_); };
-    RepairResult done = fetch({plan_, peer, applied_min, fetched_, make_room});
-    if (done.ok()) done = install(done.peer_term, "member " + name);
-    // The disk may be full.
-    (void)disk_.unlink(fetched_);
-    (void)io::remove_tree(disk_, importing_);
-    return done;
+  RepairResult from_database_file() {
+    FittingDatabase database(config_, disk_, plan_, config_.paths().database());
+    const RepairResult fits = database.examine_as_own();
+    return fits.ok() ? install(database, Term(0), datadir::kExportSource) : fits;
   }
 
-  Status in_place() {
-    const Result<datadir::RepairedStore> store = datadir::repair_store_in_place(config_, disk_);
+  Status from_recent_writes() {
+    VERIFY(plan_.trusts_own_files);
+    const Result<datadir::EarlierStore> store = datadir::take_back_recent_writes(config_, disk_);
     if (!store.ok()) return store.status();
-    stage_ = Stage::kLocked;  // The store stays in place. After a kill it is behind the log, and the repair is repeated.
+    stage_ = Stage::kLocked;  // The store stays in place. After a kill it is behind the log, and is repaired as such.
     Status done = store->missing ? catch_up(store_, *store->missing) : Status();
     if (done.ok()) done = record(datadir::kOwnLogSource);
     if (done.ok()) finish(datadir::kOwnLogSource, store->applied);
     return done;
   }
 
-  Status from_export() {
-    VERIFY(plan_.trusts_own_files());
-    const datadir::MemberDatabase file(disk_, config_.member_dir());
-    if (contradicts_store(file.path())) return unusable_snapshot(file.path() + " is not an export of this store");
-    const Result<datadir::StoreHead> head = file.head();
-    Status done = head.ok() ? datadir::import_next_store(config_, disk_, file.path()).status() : head.status();
-    // The old store may have been a copy, or in dispute.
-    if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
-    if (done.ok()) done = lock_old_store();
-    if (done.ok()) done = record(datadir::kExportSource);
-    if (done.ok()) done = put_in_place(datadir::NewStore::kImported);
-    if (done.ok()) finish(datadir::kExportSource, head->index);
-    return done;
-  }
-
-  // Applies the log from its first entry. Only beside a running Go member that cannot give a snapshot: a replay need not
-  // repeat the results of the first time, and only a comparison with a peer shows that.
-  Status from_own_log() {
-    VERIFY(plan_.trusts_own_files());
-    const Result<storage::Wal::Read> log = storage::Wal::read_newest(disk_, wal_dir_, datadir::wal_options(config_));
-    if (!log.ok()) return log.status();
-    // The start applies what follows the newest snapshot. Without one, that is all, and it needs no store.
-    const bool needs_store = log->contents.start.index > Index(0);
-    Status done = reach(Stage::kHasReplacement, needs_store ? build_next_store(log->contents.start) : Status());
-    if (done.ok()) done = lock_old_store();
-    if (done.ok()) done = record(datadir::kOwnLogSource);
-    if (done.ok()) done = put_in_place(needs_store ? datadir::NewStore::kImported : datadir::NewStore::kNone);
-    if (done.ok()) finish(datadir::kOwnLogSource, Index(0));
-    (void)io::remove_tree(disk_, importing_);  // The disk may be full.
+  RepairResult from_peer(const cluster::Member& peer, const std::string& name, Index applied_min, const FetchSnapshot& fetch) {
+    const auto make_room = [this] { return make_room_for_repair(config_, disk_, plan_); };
+    FittingDatabase database(config_, disk_, plan_, config_.paths().fetched_database());
+    const RepairResult fetched = fetch({plan_, peer, applied_min, database.path, make_room});
+    RepairResult done = fetched.ok() ? database.examine() : fetched;
+    if (done.ok()) done = install(database, fetched.peer_term, "member " + name);
+    (void)disk_.unlink(database.path);  // The disk may be full.
     return done;
   }
 
@@ -117,75 +170,25 @@ class StoreReplacement {
     return catch_up_store(config_, disk_, clock_, plan_.cluster_id, store_dir, entries);
   }
 
-  Status build_next_store(const storage::WalSnapshot& snapshot) {
-    const Result<datadir::OlderEntries> entries = datadir::OlderEntries::find(disk_, wal_dir_, Index(0), snapshot);
-    const Status ready = entries.ok() ? io::remove_tree(disk_, importing_) : entries.status();
-    return ready.ok() ? catch_up(importing_, *entries) : ready;
-  }
-
-  // As far as the store can still be read.
-  bool contradicts_store(const std::string& database) const {
-    io::OverlayDisk unchanged(disk_);
-    const auto store = storage::LevelDbEngine::open(unchanged, store_);
-    const Result<datadir::StoreHead> head = store.ok() ? datadir::read_store_head(**store) : store.status();
-    if (!head.ok() || !head->holds_data()) return false;
-    const Result<bool> is_own = datadir::is_earlier_state(disk_, database, **store);
-    return is_own.ok() && !*is_own;
-  }
-
   // Moves on to `next` if its step has succeeded.
   Status reach(Stage next, Status step) {
     if (step.ok()) stage_ = next;
     return step;
   }
 
-  RepairResult install(Term peer_term, const std::string& source) {
-    bool is_removed = false;
-    const Result<storage::SnapFile> fetched = describe_database(&is_removed);
-    if (!fetched.ok()) return {is_removed ? Outcome::kRemoved : Outcome::kFailed, fetched.status()};
-    const storage::WalOptions options = datadir::wal_options(config_);
-    Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir_, options);
-    if (!read.ok()) return read.status();
-    std::optional<datadir::OlderEntries> missing;
-    storage::WalContents older_log;  // as it was at the database's last entry
-    if (fetched->index < read->contents.start.index) {
-      Result<datadir::OlderEntries> older = datadir::OlderEntries::find(disk_, wal_dir_, fetched->index, read->contents.start);
-      if (!older.ok()) return older.status();
-      older_log.start = older->start();
-      missing = std::move(*older);
-    }
-    if (Status same = check_same_lineage(missing ? older_log : read->contents, *fetched); !same.ok()) return same;
-    const Result<storage::Wal::Opened> log = storage::Wal::open(disk_, wal_dir_, std::move(*read), options);
-    if (!log.ok()) return log.status();
-    Status done = datadir::import_next_store(config_, disk_, fetched_).status();
-    if (done.ok() && missing) done = catch_up(importing_, *missing);
+  RepairResult install(FittingDatabase& database, Term peer_term, const std::string& source) {
+    const auto log = storage::Wal::open(disk_, wal_dir_, std::move(database.log), datadir::wal_options(config_));
+    Status done = log.ok() ? datadir::import_next_store(config_, disk_, database.path).status() : log.status();
+    if (done.ok() && database.missing) done = catch_up(importing_, *database.missing);
+    // Also from the member's own file: the old store may have been a copy, or in dispute.
     if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
     if (done.ok()) done = lock_old_store();
-    if (done.ok()) done = advance_log(*log->first, log->second, *fetched, peer_term);
+    if (done.ok()) done = advance_log(*log->first, log->second, database.snapshot, peer_term);
     if (done.ok()) done = record(source);
-    if (done.ok()) done = put_in_place(datadir::NewStore::kImported);
-    if (done.ok()) finish(source, fetched->index);
-    return done;
-  }
-
-  // The fetched database as a Raft snapshot.
-  Result<storage::SnapFile> describe_database(bool* is_removed) {
-    if (Status usable = datadir::check_received_database(disk_, fetched_); !usable.ok()) return usable;
-    const auto database = storage::bolt::DatabaseEngine::open_unchecked(disk_, fetched_);
-    if (!database.ok()) return database.status();
-    const Result<datadir::StoreHead> head = datadir::read_store_head(**database);
-    if (!head.ok()) return head.status();
-    if (head->index == Index(0) || head->term == Term(0)) return unusable_snapshot("its snapshot names no applied entry");
-    storage::Backend rows(**database);
-    std::set<base::NodeId> known{plan_.self};
-    for (const cluster::Member& peer : plan_.peers) known.insert(peer.id);
-    if (Status dropped = datadir::drop_foreign_members(rows, known); !dropped.ok()) return dropped;
-    cluster::Membership membership(rows, plan_.self, plan_.cluster_id, 0);
-    if (Status read = membership.recover(); !read.ok()) return read;
-    *is_removed = membership.is_removed(plan_.self);
-    if (*is_removed) return unusable_snapshot("this member was removed from the cluster");
-    if (membership.find(plan_.self) == nullptr) return unusable_snapshot("its snapshot does not list this member");
-    return storage::SnapFile{head->index, head->term, membership.conf_state(), cluster::v2_store_json(membership)};
+    if (done.ok()) done = put_in_place();
+    if (done.ok()) finish(source, database.snapshot.index);
+    (void)io::remove_tree(disk_, importing_);  // The disk may be full.
+    return {done.ok() ? Outcome::kDone : Outcome::kLocalFault, done};
   }
 
   // Fails while a tool has the store open. Also creates the snap directory, whose absence would request a rebuild.
@@ -234,13 +237,14 @@ class StoreReplacement {
     return reach(Stage::kRecorded, datadir::save_past_repairs(disk_, config_.member_dir(), past));
   }
 
-  Status put_in_place(datadir::NewStore next) {
+  Status put_in_place() {
     VERIFY(stage_ == Stage::kRecorded);
     // The database may hold wrong data too, and a start that finds no store would import it.
-    if (!plan_.trusts_own_files() || next == datadir::NewStore::kNone) {
+    if (!plan_.trusts_own_files) {
       if (Status moved = datadir::MemberDatabase(disk_, config_.member_dir()).set_aside(); !moved.ok()) return moved;
     }
-    const Result<std::string> aside = datadir::replace_store(config_, disk_, datadir::OldStore::kDamaged, next);
+    const Result<std::string> aside =
+        datadir::replace_store(config_, disk_, datadir::OldStore::kDamaged, datadir::NewStore::kImported);
     if (aside.ok() && !aside->empty()) base::log::info("set the damaged store aside", {{"path", *aside}, base::log::shown()});
     return aside.status();
   }
@@ -263,7 +267,6 @@ class StoreReplacement {
   const std::string wal_dir_ = config_.effective_wal_dir();
   const std::string store_ = config_.paths().store();
   const std::string importing_ = config_.paths().next_store();
-  const std::string fetched_ = config_.paths().fetched_database();
   Stage stage_ = Stage::kBegun;
   std::unique_ptr<io::File> store_lock_;  // null: there is no old store
 };
@@ -275,41 +278,48 @@ Index oldest_usable_index(const cluster::Config& config, io::Disk& disk, const R
   return snapshots.ok() && !snapshots->empty() ? snapshots->front().index : plan.log_start;
 }
 
-}  // namespace
-
-bool make_room_for_repair(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan) {
-  return plan.database != datadir::DatabaseRole::kWholeExport && datadir::release_export(config, disk);
-}
-
-RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
-                          const FetchSnapshot& fetch, size_t attempt) {
+RepairResult repair_from_peers(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
+                               const FetchSnapshot& fetch, size_t attempt) {
+  // The log may be on a volume of its own, and all that is left.
+  if (Status made = io::make_dirs(disk, config.member_dir()); !made.ok()) return {Outcome::kLocalFault, made};
   const Index applied_min = oldest_usable_index(config, disk, plan, attempt);
   std::string reasons;
-  bool has_running_peer = false, has_unconfirmed_peer = false, has_other_cluster = false;
+  bool has_running_peer = false, has_other_cluster = false;
   for (const cluster::Member& peer : plan.peers) {
     const std::string name = peer.name.empty() ? base::hex(peer.id.value()) : peer.name;
     RepairResult done = StoreReplacement(config, disk, clock, plan).from_peer(peer, name, applied_min, fetch);
-    if (done.ok() || done.outcome == Outcome::kRemoved) return done;
+    if (done.ok() || done.outcome == Outcome::kRemoved || done.outcome == Outcome::kLocalFault) return done;
     has_running_peer = has_running_peer || done.outcome == Outcome::kNoSnapshot;
-    // The first attempt may only have met a compaction.
-    has_unconfirmed_peer = has_unconfirmed_peer || (done.outcome == Outcome::kUnconfirmed && attempt > 0);
     has_other_cluster = has_other_cluster || done.outcome == Outcome::kOtherCluster;
     reasons += (reasons.empty() ? "" : "; ") + name + ": " + std::string(done.error.text());
-  }
-  // Go members may have applied an entry differently than we do, and a replay would repeat that divergence.
-  const bool will_be_compared = has_running_peer || has_unconfirmed_peer;
-  if ((will_be_compared || plan.may_use_own_log) && plan.trusts_own_files()) {
-    Status done = StoreReplacement(config, disk, clock, plan).in_place();
-    if (!done.ok() && plan.database == datadir::DatabaseRole::kWholeExport)
-      done = StoreReplacement(config, disk, clock, plan).from_export();
-    if (!done.ok() && will_be_compared) done = StoreReplacement(config, disk, clock, plan).from_own_log();
-    if (done.ok()) return done;
-    reasons += (reasons.empty() ? "" : "; ") + std::string(datadir::kOwnLogSource) + ": " + datadir::cause_of(done);
   }
   const Outcome outcome = has_running_peer    ? Outcome::kNoSnapshot
                           : has_other_cluster ? Outcome::kOtherCluster
                                               : Outcome::kFailed;
   return {outcome, Status(Code::kUnavailable, reasons)};
+}
+
+}  // namespace
+
+Status check_database_file(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan) {
+  return FittingDatabase(config, disk, plan, config.paths().database()).examine_as_own().error;
+}
+
+bool make_room_for_repair(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan) {
+  return !(plan.trusts_own_files && check_database_file(config, disk, plan).ok()) && datadir::release_export(config, disk);
+}
+
+RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
+                          const FetchSnapshot& fetch, size_t attempt) {
+  switch (plan.source) {
+    case RepairSource::kDatabaseFile:
+      return StoreReplacement(config, disk, clock, plan).from_database_file();
+    case RepairSource::kRecentWrites:
+      return StoreReplacement(config, disk, clock, plan).from_recent_writes();
+    case RepairSource::kPeers:
+      break;
+  }
+  return repair_from_peers(config, disk, clock, plan, fetch, attempt);
 }
 
 }  // namespace recovery

@@ -1,8 +1,7 @@
-// Replaces a damaged store by a snapshot from another member, or else rebuilds it from the member's own log. The member keeps
-// its id, its vote and its log, so it has forgotten nothing that it acknowledged. Runs while the member is closed, and takes no
-// part in Raft. Blocking. With a snapshot:
+// Replaces a damaged store from the one source that lifecycle/start/plan.h has named. The member keeps its id, its vote and its
+// log, so it has forgotten nothing that it acknowledged. Runs while the member is closed, and takes no part in Raft. Blocking.
 //
-//   1. fetch a database to member/store.fetched, and check that it continues our log
+//   1. take member/snap/db, or fetch a peer's database to member/store.fetched; check that it continues our log
 //   2. import it into member/store.importing, and bring it up to the log's newest snapshot (store_catch_up.h)
 //   3. if the log does not hold the database's last entry, append a snapshot record, as for a snapshot from a leader
 //   4. rename store to store.set-aside-N, and store.importing to store
@@ -20,14 +19,21 @@
 #include "base/clock.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
-#include "datadir/found_store.h"
 #include "datadir/lineage.h"
 #include "datadir/locked_file.h"
 #include "io/disk.h"
 
 namespace recovery {
 
+// In the order in which they are tried.
+enum class RepairSource {
+  kDatabaseFile,
+  kRecentWrites,  // datadir/repair/recent_writes.h
+  kPeers,
+};
+
 struct RepairPlan {
+  RepairSource source = RepairSource::kPeers;
   std::string cause;
   base::NodeId self;
   uint64_t cluster_id = 0;
@@ -37,11 +43,7 @@ struct RepairPlan {
   bool has_diverged = false;
   datadir::Lineage lineage = {};
   base::Index last_index{};
-  bool may_use_own_log = false;  // for the damaged parts, also without a running peer
-  datadir::DatabaseRole database = datadir::DatabaseRole::kNone;
-
-  // Otherwise only a peer has the right data.
-  bool trusts_own_files() const { return !has_diverged && database != datadir::DatabaseRole::kLostResults; }
+  bool trusts_own_files = true;  // otherwise only a peer has the right data
 };
 
 // The result of fetching a snapshot, or of a whole attempt to repair.
@@ -49,8 +51,8 @@ struct RepairResult {
   enum class Outcome {
     kDone,
     kFailed,        // a later attempt may succeed
+    kLocalFault,    // this member cannot store the data, whoever gives it
     kNoSnapshot,    // a peer belongs to the cluster and runs, but has no way to give this member a snapshot
-    kUnconfirmed,   // the same, but it has a snapshot for which no other voter vouches (donor_witness.h)
     kOtherCluster,  // a member of another cluster answers at the address of a peer
     kRemoved,       // this member was removed from the cluster
   };
@@ -74,11 +76,13 @@ struct SnapshotRequest {
 };
 using FetchSnapshot = std::function<RepairResult(const SnapshotRequest&)>;
 
-// Deletes the export, unless the repair may need it as a source. Returns whether that has freed space.
+// What keeps member/snap/db from repairing the store. Reads all of it, and changes nothing.
+base::Status check_database_file(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan);
+// Deletes that file, unless it could repair the store. Returns whether that has freed space.
 bool make_room_for_repair(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan);
 
-// Tries each peer once. `attempt` counts the calls from 0. The error gives the reason for each peer. The outcome is kNoSnapshot
-// if it was for any peer, and otherwise kOtherCluster if that was.
+// With kPeers, it tries each once, and `attempt` counts such calls from 0. The error then gives the reason for each peer. The
+// outcome is kNoSnapshot if it was for any peer, and otherwise kOtherCluster if that was.
 RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
                           const FetchSnapshot& fetch, size_t attempt);
 

@@ -86,12 +86,12 @@ class Machine {
     const auto repair = [this](const recovery::RepairPlan& plan) {
       return recovery::repair_store(config_, disk_, base::RealClock(), plan, nullptr, 0).error;
     };
-    return StartShell::start(config_, disk_,
-                             {[this](const cluster::Config&, auto files) { return open(std::move(files)); }, repair});
+    const auto open_with = [this](const cluster::Config&, auto opening, auto files) { return open(opening, std::move(files)); };
+    return StartShell::start(config_, disk_, {open_with, repair});
   }
-  Status open(datadir::SurveyedFiles files) {
+  Status open(datadir::Opening opening, datadir::SurveyedFiles files) {
     metrics_ = std::make_unique<member::Metrics>(config_);
-    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, discovery::PeerGetter(), std::move(files));
+    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, discovery::PeerGetter(), opening, std::move(files));
     if (!data.ok()) return data.status();
     auto node =
         member::Node::open(config_, {loop_, disk_worker_, helper_worker_, disk_, rng_.next(), *metrics_}, std::move(*data));

@@ -25,6 +25,7 @@ class Member:
         self.folder.mkdir(parents=True)
         self.network = network
         self.options = options
+        self.own_flags = []
         self.process = None
         self.frozen = False
         self.excused_until = 0.0  # it may end by itself until then
@@ -45,7 +46,7 @@ class Member:
                    f"--listen-client-urls={url}", f"--advertise-client-urls={url}", f"--listen-peer-urls={self.peer_url}",
                    f"--initial-advertise-peer-urls={self.peer_url}",
                    "--initial-cluster=" + ",".join(f"{member.name}={member.peer_url}" for member in everybody),
-                   *self.options.flag]
+                   *self.options.flag, *self.own_flags]
         if self.log_path.exists() and self.log_path.stat().st_size > LOG_BYTES_KEPT:
             self.log_path.rename(self.folder / "log.old")
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD")}
@@ -125,7 +126,8 @@ class Member:
             self.kill()
         self.faults.close()
         self.faults_file.close()
-        shutil.rmtree(self.folder / "data", ignore_errors=True)
+        for volume in ("data", "wal"):
+            shutil.rmtree(self.folder / volume, ignore_errors=True)
 
 
 class Loopback:

@@ -28,10 +28,13 @@ import harness  # noqa: E402
 damage_files = harness.load_script(harness.TOP / "test/damage/files")
 
 FLAGS = ["--initial-cluster-state=auto", "--scrub-interval=1s", "--snapshot-count=500", "--snapshot-catchup-entries=100"]
-# Patterns below member/. A round damages one file that matches one of them.
+# Patterns below data/member. A round damages one file that matches one of them.
 FILES = {"store": ["store/*.ldb", "store/*.recent", "store/MANIFEST-*", "store/CURRENT"], "values": ["store/*.values"],
-         "index": ["index-*"], "log": ["wal/*.wal"]}
-ROUNDS = {"store": 4, "values": 3, "index": 2, "log": 3, "two_stores": 2, "wipe": 3}  # with their weights
+         "index": ["index-*"], "database": ["snap/db"], "log": ["../../wal/*.wal"]}
+ROUNDS = {"store": 4, "values": 3, "index": 2, "log": 3, "database": 2, "two_stores": 2, "wipe": 2, "wipe_data": 2,
+          "wipe_log": 2}  # with their weights
+# The folders of a member that a round deletes. Its log has a volume of its own.
+WIPES = {"wipe": ["data", "wal"], "wipe_data": ["data"], "wipe_log": ["wal"]}
 BALLAST_KEYS = 70_000  # enough for a saved index
 LONG_VALUE_BYTES = 1500  # goes to a value file
 LONG_VALUE_EVERY = 50
@@ -76,6 +79,7 @@ class Run(torture.Run):
         self.clients = [Client(number, self, options.seed * 1000 + number) for number in range(torture.CLIENTS)]
         for member in self.members:
             member.client_port, member.peer_port = harness.free_port(), harness.free_port()
+            member.own_flags = [f"--wal-dir={member.folder / 'wal'}"]
         self.damage = damage_files.Damage(self.choose)
         self.outcomes = Counter()
 
@@ -125,7 +129,7 @@ class Run(torture.Run):
     def inject_damage(self, name):
         """Does the damage of one round, and returns its victims and a description."""
         victims = self.choose.sample(self.members, 2 if name == "two_stores" else 1)
-        state = self.choose.choice(["killed", "stopped"] if name == "wipe" else ["running", "running", "killed", "stopped"])
+        state = self.choose.choice(["killed", "stopped"] if name in WIPES else ["running", "running", "killed", "stopped"])
         done = []
         for victim in victims:
             # The rounds stand for years of operation, so the back-off after recent repairs does not apply.
@@ -135,8 +139,9 @@ class Run(torture.Run):
             elif state == "stopped" and victim.stop(RECOVERY_SECONDS_MAX) is None:
                 self.wrong.append(f"stop: {victim.name} ignored SIGTERM")
         for victim in victims:
-            if name == "wipe":
-                shutil.rmtree(victim.folder / "data")
+            if name in WIPES:
+                for volume in WIPES[name]:
+                    shutil.rmtree(victim.folder / volume)
                 done.append(f"{victim.name}: wiped")
             else:
                 done.append(self.damage_file(victim, ["store", "values"] if name == "two_stores" else [name]))
@@ -170,8 +175,9 @@ class Run(torture.Run):
             if same_cluster != cluster:
                 raise AssertionError(f"cluster: its ID changed in round {number}")
             # A member that has lost its log must take a new ID, and no other member may.
-            may_change = {victim.name for victim in victims} if name in ("log", "wipe") else set()
-            if not replaced <= may_change or (name == "wipe" and not replaced):
+            has_no_log = "wal" in WIPES.get(name, [])
+            may_change = {victim.name for victim in victims} if name == "log" or has_no_log else set()
+            if not replaced <= may_change or (has_no_log and not replaced):
                 self.wrong.append(f"identity: {sorted(replaced)} took new IDs in round {number} ({name})")
             outcome = "replaced" if replaced else "repaired" if self.set_aside_files() - copies else "needed no repair"
             print(f": {outcome}, {time.monotonic() - began:.0f} s", flush=True)
@@ -183,7 +189,7 @@ class Run(torture.Run):
             self.supervise(f"writes after round {number}", lambda: sum(self.acknowledged) >= writes_min)
 
     def set_aside_files(self):
-        return {path for member in self.members for path in member.folder.glob("data/member/**/*.set-aside-*")}
+        return {path for member in self.members for path in member.folder.glob("**/*.set-aside-*")}
 
     def judge(self, contents):
         super().judge(contents)

@@ -12,8 +12,8 @@ class StartShell final : public lifecycle::Shell {
  public:
   struct Steps {
     // Opens the member with that configuration.
-    std::function<base::Status(const cluster::Config&, datadir::SurveyedFiles)> open;
-    // One try. The start fails with its error if there are peers. Null: the member runs as with --self-repair=false.
+    std::function<base::Status(const cluster::Config&, datadir::Opening, datadir::SurveyedFiles)> open;
+    // One try. The start fails with its error if that was with the peers. Null: the member runs as with --self-repair=false.
     std::function<base::Status(const recovery::RepairPlan&)> repair = nullptr;
   };
 
@@ -39,12 +39,14 @@ class StartShell final : public lifecycle::Shell {
 
   void replace_store(const lifecycle::action::ReplaceStore& replace, const Done& done) override {
     const base::Status repaired = steps_.repair(replace.plan);
-    if (repaired.ok() || !replace.plan.peers.empty()) return done(lifecycle::done_or_failed(repaired));
+    if (repaired.ok() || replace.plan.source == recovery::RepairSource::kPeers)
+      return done(lifecycle::done_or_failed(repaired));
     done(lifecycle::event::StoreNotReplaced{repaired, lifecycle::kRepairPatience});
   }
 
-  void run(const lifecycle::action::Run& /*run*/, datadir::SurveyedFiles files, const Done& done) override {
-    const base::Status opened = steps_.open(config_, std::move(files));
+  void run(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& /*failed*/,
+           const Done& done) override {
+    const base::Status opened = steps_.open(config_, opening, std::move(files));
     done(opened.ok() ? lifecycle::Event(lifecycle::event::Stopped()) : lifecycle::event::OpenFailed{opened});
   }
 
@@ -69,8 +71,8 @@ class StartShell final : public lifecycle::Shell {
 inline base::Result<datadir::DataDir> start_on(const cluster::Config& config, io::Disk& disk,
                                                const discovery::PeerGetter& ask = nullptr) {
   base::Result<datadir::DataDir> data = base::Status(base::Code::kInternal, "not opened");
-  const auto open = [&](const cluster::Config& current, datadir::SurveyedFiles files) {
-    data = datadir::open_data_dir(current, disk, ask, std::move(files));
+  const auto open = [&](const cluster::Config& current, datadir::Opening opening, datadir::SurveyedFiles files) {
+    data = datadir::open_data_dir(current, disk, ask, opening, std::move(files));
     return data.status();
   };
   const base::Status started = StartShell::start(config, disk, {open});

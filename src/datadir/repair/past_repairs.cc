@@ -43,7 +43,8 @@ size_t PastRepairs::count_within(base::Duration span, int64_t now_unix_ms) const
 }
 
 base::Duration PastRepairs::backoff(int64_t now_unix_ms, const FailedRepairs& failed) const {
-  const base::Duration after_failure = failed.cost ? doubled(*failed.cost, failed.closings) : base::Duration(0);
+  const int doublings = failed.closings + std::min(failed.local_faults, static_cast<int>(kBackoffDoublingsMax));
+  const base::Duration after_failure = failed.cost ? doubled(*failed.cost, doublings) : base::Duration(0);
   const size_t count = count_within(kBackoffWindow, now_unix_ms);
   if (count == 0) return after_failure;
   const RepairRecord& last = recent.back();

@@ -16,7 +16,8 @@ namespace datadir {
 inline constexpr size_t kRepairsListedMax = 16;
 inline constexpr base::Duration kRepairBackoffMax = std::chrono::minutes(10);
 
-// The source of a repair that replaced only files which the store makes up for: the saved index, a .snap file or the log.
+// The source of a repair that replaced only files which the store makes up for: the saved index, a .snap file, the log, or
+// member/snap/db.
 inline constexpr const char* kOwnStoreSource = "its own store";
 inline constexpr const char* kOwnLogSource = "its own log";
 inline constexpr const char* kExportSource = "member/snap/db";
@@ -25,13 +26,14 @@ struct RepairRecord {
   int64_t unix_ms = 0;  // of its end
   int64_t took_ms = 0;
   std::string cause;
-  std::string source;  // "member NAME", kOwnLogSource or kOwnStoreSource
+  std::string source;  // "member NAME", or one of those above
 };
 
 // The tries of this process since its last repair that succeeded.
 struct FailedRepairs {
   std::optional<base::Duration> cost;  // how long the last one kept a peer busy, or this member out of service
   int closings = 0;                    // how often the member has left service for one
+  int local_faults = 0;                // how many its own disk has refused
 };
 
 struct PastRepairs {
@@ -41,8 +43,8 @@ struct PastRepairs {
   void add(RepairRecord repair);
   size_t count_within(base::Duration span, int64_t now_unix_ms) const;
   // The one pause before any repair of the store, which a member spends in service if it can. It is as long as the last repair
-  // or try took, and doubles with each further repair in the last hour, and with each closing in vain. That bounds the share
-  // of the peers' time, and of the member's own, that a failing disk can take.
+  // or try took, and doubles with each further repair in the last hour, each closing in vain and each local
+  // fault. That bounds the share of the peers' time, and of the member's own, that a failing disk can take.
   base::Duration backoff(int64_t now_unix_ms, const FailedRepairs& failed = {}) const;
 };
 

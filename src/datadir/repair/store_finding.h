@@ -12,6 +12,7 @@ namespace datadir {
 struct StoreFinding {
   std::string cause;
   bool is_divergence = false;  // the store is readable, but its data differs from the majority
+  bool needs_peer = false;     // member/snap/db has failed its check, and a peer has passed
 };
 
 inline std::string divergence_cause(base::Index index) {

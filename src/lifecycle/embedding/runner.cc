@@ -41,7 +41,8 @@ class Runner final : public Shell {
   void consult(const action::Consult& consult, const datadir::Survey& survey, const Done& done) override;
   void record_divergence(const action::RecordDivergence& record, const Done& done) override;
   void replace_store(const action::ReplaceStore& replace, const Done& done) override;
-  void run(const action::Run& run, datadir::SurveyedFiles files, const Done& done) override;
+  void run(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& failed,
+           const Done& done) override;
   void await_deletion(const action::AwaitDeletion& await, const Done& done) override;
   void halt(const action::Halt& halt, const Done& done) override;
 
@@ -161,10 +162,11 @@ void Runner::replace_store(const action::ReplaceStore& replace, const Done& done
   done(repair_->run(replace));
 }
 
-void Runner::run(const action::Run& run, datadir::SurveyedFiles files, const Done& done) {
+void Runner::run(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& failed,
+                 const Done& done) {
   if (Failure failure = hold_clients(); !failure.error.ok()) return done(failure);
   service_ = std::make_unique<Service>(context_, activity_);
-  Event opened = service_->open(run, std::move(files));
+  Event opened = service_->open(opening, std::move(files), failed);
   if (auto* const damaged = std::get_if<event::Damaged>(&opened)) damaged->was_open = false;
   if (!std::holds_alternative<event::Done>(opened)) {
     service_.reset();

@@ -112,7 +112,7 @@ Service::~Service() {
 
 // --- opening ---
 
-Event Service::open(const action::Run& run, datadir::SurveyedFiles files) {
+Event Service::open(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& failed) {
   base::Result<std::unique_ptr<Audit>> audit =
       Audit::open(config_.audit, cluster::plan_memory(config_).audit_queue, runtime_.clock(), metrics_.registry);
   if (!audit.ok()) return Failure{audit.status()};
@@ -120,12 +120,12 @@ Event Service::open(const action::Run& run, datadir::SurveyedFiles files) {
   for (const Ports::Group& group : context_.ports.groups()) {
     if (Status listening = context_.ports.listen(group.kind); !listening.ok()) return Failure{listening};
   }
-  if (Status opened = open_node(std::move(files)); !opened.ok()) return event::OpenFailed{opened};
-  if (had_log_ && config_.force_new_cluster && !config_.is_auto()) {
+  if (Status opened = open_node(opening, std::move(files)); !opened.ok()) return event::OpenFailed{opened};
+  if (opening.kind == datadir::Opening::Kind::kForce && !config_.is_auto()) {
     datadir::warn_of_running_members(node_->components().membership,
                                      discovery::make_peer_getter(context_.ports.dial_options()));
   }
-  node_->components().repair.set_restart(std::bind_front(&Service::on_repair_due, this), run.failed_repairs);
+  node_->components().repair.set_restart(std::bind_front(&Service::on_repair_due, this), failed);
   fatal_handler_.emplace([this] { return on_fatal_error(); });
   if (audit_ != nullptr) audit_->observe(node_->components().leases);
   if (Status opened = open_backup(); !opened.ok()) return Failure{opened, "cannot open the backup storage"};
@@ -135,7 +135,7 @@ Event Service::open(const action::Run& run, datadir::SurveyedFiles files) {
   return checks ? check_initially() : event::Done();
 }
 
-Status Service::open_node(datadir::SurveyedFiles files) {
+Status Service::open_node(datadir::Opening opening, datadir::SurveyedFiles files) {
   had_log_ = files.log.has_value();
   cluster::log_start(config_, had_log_, configured_initial_members());
   peer::DialOptions dial_options = context_.ports.dial_options();
@@ -143,8 +143,8 @@ Status Service::open_node(datadir::SurveyedFiles files) {
   const bool by_srv = !had_log_ && !config_.discovery_srv.empty();
   if (by_srv && config_.peer_tls.trusted_ca_file.empty()) dial_options.server_name = config_.discovery_srv;
   discovery::PeerGetter query = discovery::make_peer_getter(dial_options);
-  if (!had_log_ && !config_.existing_cluster) query = refusing_peers_during(std::move(query));
-  base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, runtime_.disk(), query, std::move(files));
+  if (!had_log_ && opening.kind == datadir::Opening::Kind::kFound) query = refusing_peers_during(std::move(query));
+  base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, runtime_.disk(), query, opening, std::move(files));
   if (!data.ok()) return data.status();
 
   const uint64_t seed = random_seed();

@@ -36,7 +36,7 @@ class Service {
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
 
-  Event open(const action::Run& run, datadir::SurveyedFiles files);
+  Event open(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& failed);
   // Returns when the member has stopped. REQUIRES: open() returned Done.
   Event serve(std::function<void()> on_ready, std::function<void()> on_catching_up);
   // After serve(): the data is sound, and the cluster has older members or is being downgraded.
@@ -54,7 +54,7 @@ class Service {
   };
 
   // --- opening ---
-  base::Status open_node(datadir::SurveyedFiles files);
+  base::Status open_node(datadir::Opening opening, datadir::SurveyedFiles files);
   net::UrlsMap configured_initial_members() const;
   discovery::PeerGetter refusing_peers_during(discovery::PeerGetter query);
   void start_side_workers();

@@ -7,68 +7,76 @@
 namespace lifecycle {
 namespace {
 
-void record_try(const action::ReplaceStore& tried, const event::StoreNotReplaced& failed, Attempts& attempts) {
-  Attempts::Tries& tries = attempts.start.tries;
-  ++tries.count;
-  tries.spent += tried.pause + failed.took;
-  tries.last = failed;
-  tries.needs_leader = tries.needs_leader || failed.result.outcome == recovery::RepairResult::Outcome::kNoSnapshot;
+bool can_serve(const Attempts& attempts) { return attempts.start.damage && attempts.start.damage->can_serve; }
+
+void record_try(const action::ReplaceStore& tried, const event::StoreNotReplaced& failed, Attempts::Repairing repair,
+                Attempts& attempts) {
+  using Outcome = recovery::RepairResult::Outcome;
+  repair.source = tried.plan.source;
+  repair.last = failed;
+  const bool asked_peers = repair.source == recovery::RepairSource::kPeers;
+  if (asked_peers) {
+    ++repair.peer_tries;
+    repair.spent += tried.pause + failed.took;
+    repair.needs_leader = repair.needs_leader || failed.result.outcome == Outcome::kNoSnapshot;
+  }
+  attempts.state = repair;
+  if (!attempts.start.damage) attempts.read_errors.lasted += tried.pause + failed.took;
+  if (can_serve(attempts)) return;
   // One that fails late, as on a full disk, has cost a peer a whole snapshot.
-  if (!attempts.start.can_serve) attempts.failed_repairs = {.cost = failed.took};
+  const bool is_local = failed.result.outcome == Outcome::kLocalFault;
+  datadir::FailedRepairs& costs = attempts.failed_repairs;
+  if (asked_peers || is_local) costs = {.cost = failed.took, .local_faults = costs.local_faults + (is_local ? 1 : 0)};
 }
 
 void record_giving_up(Attempts& attempts) {
-  ++attempts.repairs_given_up;
-  if (attempts.start.can_serve) attempts.failed_repairs = {kRepairPatience, attempts.failed_repairs.closings + 1};
+  if (can_serve(attempts)) attempts.failed_repairs = {kRepairPatience, attempts.failed_repairs.closings + 1};
   attempts.start = {};
 }
 
 void record_closing(const Event& outcome, Attempts& attempts) {
-  const auto* const damaged = std::get_if<event::Damaged>(&outcome);
-  if (damaged == nullptr || damaged->was_open) {
-    attempts.has_replaced_store = false;
-    attempts.repairs_given_up = 0;
-  }
   attempts.forces_new_cluster = false;
-  attempts.waited_for_reads = {};
+  attempts.read_errors = {};
   attempts.start.log_repair_error = {};
-  if (const auto* const lost = std::get_if<event::FilesLost>(&outcome)) attempts.closed = *lost;
-  if (const auto* const removed = std::get_if<event::Removed>(&outcome)) attempts.closed = *removed;
-  if (damaged != nullptr) {
-    if (damaged->found.is_divergence) attempts.closed = *damaged;
-    attempts.start.store_error = {base::Code::kDataLoss, damaged->found.cause};
-    attempts.start.can_serve = damaged->can_serve;
-    attempts.start.may_have_passed =
-        damaged->was_open && !damaged->can_serve && !std::exchange(attempts.was_stopped_by_damage, true);
-  }
+  if (const auto* const lost = std::get_if<event::FilesLost>(&outcome)) attempts.state = Attempts::Closed(*lost);
+  if (const auto* const removed = std::get_if<event::Removed>(&outcome)) attempts.state = Attempts::Closed(*removed);
+  const auto* const damaged = std::get_if<event::Damaged>(&outcome);
+  if (damaged == nullptr || damaged->can_serve) attempts.has_used_own_files = false;
+  if (damaged == nullptr) return;
+  if (damaged->found.is_divergence) attempts.state = Attempts::Closed(*damaged);
+  attempts.start.store_error = {base::Code::kDataLoss, damaged->found.cause};
+  attempts.start.damage = *damaged;
+  if (damaged->was_open && !damaged->can_serve) ++attempts.stops_by_damage;
 }
 
 }  // namespace
 
 datadir::SurveyOptions Attempts::survey_options() const {
-  return {.read_errors_have_lasted = waited_for_reads >= storage::kIoErrorPatience,
-          .reads_whole_store = storage::may_pass(start.store_error)};
+  return {.read_errors_have_lasted = read_errors.lasted >= storage::kIoErrorPatience,
+          .reads_whole_store = read_errors.were_met_by_opening};
 }
 
 void Attempts::record_survey(const datadir::Survey& survey) {
-  if (survey.read_error.ok()) waited_for_reads = {};
+  if (survey.read_error.ok()) read_errors = {};
 }
 
 void Attempts::record(const Action& action, const Event& outcome) {
-  closed.reset();
-  answers.reset();
+  const State before = std::exchange(state, Surveying());
   const auto* const wait = std::get_if<action::WaitForReads>(&action);
-  if (wait != nullptr) waited_for_reads += wait->pause + wait->survey_took;
+  if (wait != nullptr) read_errors.lasted += wait->pause + wait->survey_took;
 
   if (const auto* const answered = std::get_if<event::Answered>(&outcome)) {
-    answers = *answered;
+    state = *answered;
   } else if (const auto* const open_failed = std::get_if<event::OpenFailed>(&outcome)) {
     start.store_error = open_failed->error;
+    read_errors.were_met_by_opening = storage::may_pass(open_failed->error);
   } else if (const auto* const not_repaired = std::get_if<event::LogNotRepaired>(&outcome)) {
     start.log_repair_error = not_repaired->error;
-  } else if (const auto* const not_replaced = std::get_if<event::StoreNotReplaced>(&outcome)) {
-    record_try(std::get<action::ReplaceStore>(action), *not_replaced, *this);
-  } else if (std::holds_alternative<action::Run>(action)) {
+  } else if (const auto* const failed = std::get_if<event::StoreNotReplaced>(&outcome)) {
+    const auto& tried = std::get<action::ReplaceStore>(action);
+    const auto* const repair = std::get_if<Repairing>(&before);
+    record_try(tried, *failed, repair != nullptr ? *repair : Repairing{tried.plan.source, *failed}, *this);
+  } else if (opening_of(action)) {
     record_closing(outcome, *this);
   } else if (std::holds_alternative<action::GiveUpRepair>(action)) {
     record_giving_up(*this);
@@ -79,9 +87,9 @@ void Attempts::record(const Action& action, const Event& outcome) {
   } else if (!std::holds_alternative<action::SetStoreAside>(action)) {
     // The directory may be another one now, so what was learned of it no longer counts.
     start = {};
-    if (std::holds_alternative<action::ReplaceStore>(action)) {
-      has_replaced_store = true;
-      was_stopped_by_damage = false;
+    if (const auto* const replaced = std::get_if<action::ReplaceStore>(&action)) {
+      has_used_own_files = replaced->plan.source != recovery::RepairSource::kPeers;
+      stops_by_damage = 0;
     }
     if (wait == nullptr && !std::holds_alternative<action::Consult>(action)) failed_repairs = {};
   }

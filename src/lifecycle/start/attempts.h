@@ -17,45 +17,50 @@ namespace lifecycle {
 inline constexpr base::Duration kRepairPatience = std::chrono::seconds(5);
 
 struct Attempts {
-  // The tries of the repair that is under way.
-  struct Tries {
-    size_t count = 0;
-    base::Duration spent{0};                      // with their pauses
-    std::optional<event::StoreNotReplaced> last;  // nullopt: there was none
-    bool needs_leader = false;                    // a peer runs but gives no snapshot, so a Go leader must send one
+  // The next action depends only on a new survey.
+  struct Surveying {};
+  // A try to replace the store has failed, and the last survey still holds.
+  struct Repairing {
+    recovery::RepairSource source;  // of that try
+    event::StoreNotReplaced last;
+    size_t peer_tries = 0;
+    base::Duration spent{0};    // on those, with their pauses
+    bool needs_leader = false;  // a peer runs but gives no snapshot, so a Go leader must send one
   };
+  // The member has closed for a reason that needs an action before the start begins again. Damaged: it has diverged.
+  using Closed = std::variant<event::Damaged, event::FilesLost, event::Removed>;
+  using State = std::variant<Surveying, event::Answered, Repairing, Closed>;
 
   // What is forgotten whenever the start begins again, so that the member passes the same checks as a new process.
   struct Start {
-    bool is_admitted = false;      // Consult is done
-    base::Status store_error;      // what opening or running has met; only that reads enough of a store to find all damage
-    bool can_serve = false;        // despite that error
-    bool may_have_passed = false;  // it has stopped the member for the first time since the last repair
+    bool is_admitted = false;  // Consult is done
+    base::Status store_error;  // what opening or running has met; only that reads enough of a store to find all damage
+    std::optional<event::Damaged> damage;  // if running has
     base::Status log_repair_error;
-    Tries tries;
+  };
+
+  // Until a survey has no read error, or the member has been open.
+  struct ReadErrors {
+    base::Duration lasted{0};
+    bool were_met_by_opening = false;
   };
 
   explicit Attempts(const cluster::Config& config) : forces_new_cluster(config.force_new_cluster) {}
 
   // REQUIRES: `outcome` is neither Stopped nor a Failure.
   void record(const Action& action, const Event& outcome);
-  // Whether plan() needs a new survey. Otherwise the last one still holds, or the directory must be left alone.
-  bool needs_survey() const { return !closed && !answers && start.tries.count == 0; }
+  bool needs_survey() const { return std::holds_alternative<Surveying>(state); }
   datadir::SurveyOptions survey_options() const;
   void record_survey(const datadir::Survey& survey);
 
+  State state;
   Start start;
+  ReadErrors read_errors;
   bool forces_new_cluster;  // the flag holds until the member has been opened once
-  // Why the member has closed, if that needs an action before the start begins again.
-  std::optional<std::variant<event::Damaged, event::FilesLost, event::Removed>> closed;
-  std::optional<event::Answered> answers;  // of the last action
-  base::Duration waited_for_reads{0};      // since the last survey without a read error, or since the member was open
-  bool was_stopped_by_damage = false;      // since the last repair of the store
 
-  // --- since the member was last open ---
-  int repairs_given_up = 0;
-  bool has_replaced_store = false;
-
+  // --- since the last repair of the store ---
+  int stops_by_damage = 0;
+  bool has_used_own_files = false;  // for that repair; ends when the member has served again, and closes in good order
   datadir::FailedRepairs failed_repairs;
 };
 

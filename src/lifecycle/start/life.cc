@@ -33,7 +33,7 @@ void Life::run() {
   while (!under_way_) {
     const Action action = end_ ? *end_ : choose();
     // Any other action needs the files unlocked.
-    if (!std::holds_alternative<action::Run>(action)) files_ = {};
+    if (!opening_of(action)) files_ = {};
     under_way_ = action;
     shell_.announce(action);
     act(action);
@@ -57,6 +57,7 @@ Action Life::choose() {
 
 void Life::act(const Action& action) {
   const Shell::Done done = [this](const Event& outcome) { on_done(outcome); };
+  const auto open = [&] { shell_.run(opening_of(action).value(), std::exchange(files_, {}), attempts_.failed_repairs, done); };
   const ActionCases cases{
       [&](const action::FinishSwap&) { done(done_or_failed(recovery::settle_interrupted_restore(config_, shell_.disk()))); },
       [&](const action::Upgrade&) {
@@ -71,7 +72,7 @@ void Life::act(const Action& action) {
       [&](const action::StartOver&) { done(event::Done()); },
       [&](const action::RecordDivergence& record) { shell_.record_divergence(record, done); },
       [&](const action::WaitForReads& wait) {
-        if (attempts_.waited_for_reads == base::Duration(0)) {
+        if (attempts_.read_errors.lasted == base::Duration(0)) {
           base::log::warn("cannot read a file; trying again before it counts as damaged", {{"error", survey_.read_error}});
         }
         shell_.pause(wait.pause, done);
@@ -79,7 +80,11 @@ void Life::act(const Action& action) {
       [&](const action::RestartLog&) { done(restart_log()); },
       [&](const action::ReplaceStore& replace) { shell_.replace_store(replace, done); },
       [&](const action::GiveUpRepair&) { done(event::Done()); },
-      [&](const action::Run& run) { shell_.run(run, std::exchange(files_, {}), done); },
+      [&](const action::Found&) { open(); },
+      [&](const action::Join&) { open(); },
+      [&](const action::Restart&) { open(); },
+      [&](const action::TakeOver&) { open(); },
+      [&](const action::ForceNewCluster&) { open(); },
       [&](const action::AwaitDeletion& await) { shell_.await_deletion(await, done); },
       [&](const action::Halt& halt) { shell_.halt(halt, done); },
       [](const action::Refuse&) {},

@@ -33,7 +33,9 @@ class Shell {
   virtual void consult(const action::Consult& consult, const datadir::Survey& survey, const Done& done) = 0;
   virtual void record_divergence(const action::RecordDivergence& record, const Done& done) = 0;
   virtual void replace_store(const action::ReplaceStore& replace, const Done& done) = 0;
-  virtual void run(const action::Run& run, datadir::SurveyedFiles files, const Done& done) = 0;
+  // `failed` delays the member's next closing for a repair.
+  virtual void run(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& failed,
+                   const Done& done) = 0;
   virtual void await_deletion(const action::AwaitDeletion& await, const Done& done) = 0;
   virtual void halt(const action::Halt& halt, const Done& done) = 0;
 };

@@ -15,14 +15,13 @@ using datadir::DatabaseRole;
 using datadir::Survey;
 using LogState = Survey::Log::State;
 using SnapFolder = Survey::SnapFolder;
+using recovery::RepairSource;
 using StoreKind = datadir::FoundStore::Kind;
 
 constexpr base::Duration kReadRetryPause = std::chrono::milliseconds(250);
 constexpr size_t kRepairTriesMin = 2;  // the first accepts no peer that lags
 // A snapshot from a Go leader may need a transfer of the leadership first.
 constexpr base::Duration kLeaderSnapshotPatience = std::chrono::seconds(15);
-// Storage that gives I/O errors often comes back, and then nothing needs to be rebuilt.
-constexpr auto kRepairsBeforeRebuildForIoError = static_cast<int>(storage::kIoErrorPatience / kRepairPatience);
 
 Action refuse(Status error) { return action::Refuse{{std::move(error)}}; }
 
@@ -32,24 +31,38 @@ class Planner {
       : survey_(survey), config_(config), attempts_(attempts) {}
 
   Action next() const {
-    if (attempts_.closed) return std::visit([this](const auto& why) { return this->after(why); }, *attempts_.closed);
+    if (const auto* const closed = std::get_if<Attempts::Closed>(&attempts_.state)) {
+      return std::visit([this](const auto& why) { return this->after(why); }, *closed);
+    }
     if (survey_.has_interrupted_swap) return action::FinishSwap();
     if (survey_.needs_upgrade) return action::Upgrade();
     if (config_.is_auto() && !start_.is_admitted) return consult_peers();
 
     const Status error = start_.store_error.ok() ? obstacle() : start_.store_error;
-    if (survey_.marks.store.divergence || storage::is_unreadable(error)) {
-      if (std::optional<Action> repair = repair_log()) return *repair;
-      if (std::optional<Action> repair = repair_store(error)) return *repair;
+    const bool is_damaged = survey_.marks.store.divergence || storage::is_unreadable(error);
+    const bool repairs_store = is_damaged && config_.self_repair && log_.state == LogState::kSound && is_store_at_fault(error);
+    if (std::optional<Action> repair = is_damaged ? repair_log() : std::nullopt) return *repair;
+    if (std::optional<Action> repair = repairs_store ? repair_store(error) : std::nullopt) return *repair;
+    if (!error.ok()) {
+      if (opens_again()) return action::GiveUpRepair();
+      return wait_for_reads().value_or(repairs_store ? refuse_for_lack_of_source(error) : refuse(error));
     }
-    // A repair finds nothing to do if the member has written the value again while it closed.
-    const bool tries_again = start_.can_serve || (start_.may_have_passed && start_.tries.last);
-    if (!error.ok()) return wait_for_reads().value_or(tries_again ? action::GiveUpRepair() : refuse(error));
     if (is_store_abandoned() || is_store_purged()) return action::SetStoreAside{.has_log = log_.exists};
-    return action::Run{attempts_.failed_repairs};
+    return open();
   }
 
  private:
+  Action open() const {
+    const bool imports = log_.exists && store_.kind == StoreKind::kDatabase;
+    if (!log_.exists || log_.is_empty) {
+      const auto& admission = survey_.marks.first_start;
+      const bool joins = config_.is_auto() ? admission && admission->founders.empty() : config_.existing_cluster;
+      return joins ? Action(action::Join{imports}) : action::Found{imports};
+    }
+    if (config_.force_new_cluster) return action::ForceNewCluster{imports};
+    return imports ? Action(action::TakeOver()) : action::Restart();
+  }
+
   // --- after the member has closed ---
 
   static Action after(const event::Damaged& diverged) { return action::RecordDivergence{diverged.found.cause}; }
@@ -69,12 +82,22 @@ class Planner {
   // --- with --initial-cluster-state auto, until there is a log to run on ---
 
   Action consult_peers() const {
-    if (attempts_.answers) return action::Consult{recovery::decide(attempts_.answers->local, attempts_.answers->contacts)};
+    if (const auto* const answers = std::get_if<event::Answered>(&attempts_.state)) {
+      return action::Consult{recovery::decide(answers->local, answers->contacts)};
+    }
     if (!survey_.marks.error.ok()) return wait_for_reads().value_or(refuse(survey_.marks.error));
     if (is_store_in_doubt()) return wait_for_reads().value_or(refuse(store_.error));
     if (store_.takeover.code() == Code::kFailedPrecondition) return refuse(store_.takeover);
     if (std::optional<Action> repair = repair_log()) return *repair;
-    return log_.state == LogState::kUnknown ? wait_for_reads().value_or(refuse(log_.error)) : action::Consult();
+    if (log_.state == LogState::kUnknown) return wait_for_reads().value_or(refuse(log_.error));
+    return action::Consult{.draws_cluster_id = needs_cluster_id()};
+  }
+
+  // A restore computes the ids from the flags, so each one would get the same. A forced start finds longer logs by that id.
+  bool needs_cluster_id() const {
+    const size_t voters = survey_.marks.first_start ? 0 : log_.restored_voters.size();
+    if (voters == 1) return log_.cluster_id == cluster::cluster_id({log_.self});
+    return voters > 1 && !config_.force_new_cluster && !survey_.marks.is_renamed;
   }
 
   // It is in use or forbidden, or the operator must choose between it and member/snap/db.
@@ -150,9 +173,8 @@ class Planner {
 
   // Instead of a refusal that a failed read may have caused. Either the error passes, or a later survey takes it for damage.
   std::optional<Action> wait_for_reads() const {
-    const base::Duration waited = attempts_.waited_for_reads;
+    const base::Duration waited = attempts_.read_errors.lasted;
     if (!config_.self_repair || survey_.read_error.ok() || waited >= storage::kIoErrorPatience) return std::nullopt;
-    if (start_.tries.last) return std::nullopt;  // The repair of the store has had its own patience.
     // The first survey may have spent its time before the error began, as in a wait for the store's lock.
     return action::WaitForReads{kReadRetryPause, waited > base::Duration(0) ? survey_.took : base::Duration(0)};
   }
@@ -173,47 +195,76 @@ class Planner {
     return is_behind && (!log_.is_shortened || config_.unsafe_no_fsync);
   }
 
+  // nullopt: nothing is left to try.
   std::optional<Action> repair_store(const Status& error) const {
-    if (!config_.self_repair || log_.state != LogState::kSound || !is_store_at_fault(error)) return std::nullopt;
-    const std::optional<std::string>& divergence = survey_.marks.store.divergence;
+    // With `auto`, the peers say that too, and the member starts over as any removed one does.
+    if (repair_ != nullptr && repair_->last.result.outcome == recovery::RepairResult::Outcome::kRemoved && !config_.is_auto()) {
+      return action::Refuse{{repair_->last.result.error, kRepairFailed}};
+    }
+    const auto is_untried = [this](RepairSource source) { return repair_ == nullptr || repair_->source < source; };
+    if (may_use_own_files(error)) {
+      const bool has_file = store_.database == DatabaseRole::kExport;
+      if (has_file && is_untried(RepairSource::kDatabaseFile)) return replace_store(RepairSource::kDatabaseFile, error);
+      if (!store_.error.ok() && is_untried(RepairSource::kRecentWrites))
+        return replace_store(RepairSource::kRecentWrites, error);
+    }
     // A forced start says that the peers are gone.
-    const bool has_peers = !log_.peers.empty() && !config_.force_new_cluster;
-    // The own log would repeat a divergence, and need not repeat Go's results. Nor does it help a store that fails to open
-    // after a repair.
-    const bool has_own_log = !divergence && store_.database != DatabaseRole::kLostResults && !attempts_.has_replaced_store;
-    if (!has_peers && !has_own_log) return std::nullopt;
-    const int repairs_first = storage::may_pass(error) ? kRepairsBeforeRebuildForIoError : has_peers ? 1 : 0;
-    return continue_repair({.cause = divergence.value_or(datadir::cause_of(error)),
-                            .self = log_.self,
-                            .cluster_id = log_.cluster_id,
-                            .term = log_.term,
-                            .log_start = log_.start,
-                            .peers = has_peers ? log_.peers : std::vector<cluster::Member>(),
-                            .has_diverged = divergence.has_value(),
-                            .lineage = survey_.lineage,
-                            .last_index = log_.last_index,
-                            .may_use_own_log = has_own_log && attempts_.repairs_given_up >= repairs_first,
-                            .database = store_.database});
+    if (log_.peers.empty() || config_.force_new_cluster) return std::nullopt;
+    if (repair_ != nullptr && repair_->peer_tries >= kRepairTriesMin && !repair_->last.is_snapshot_on_its_way &&
+        repair_->spent >= (repair_->needs_leader ? kLeaderSnapshotPatience : kRepairPatience)) {
+      return action::GiveUpRepair();
+    }
+    return replace_store(RepairSource::kPeers, error);
   }
 
-  // nullopt: nothing is left to try.
-  std::optional<Action> continue_repair(recovery::RepairPlan repair) const {
-    const Attempts::Tries& tries = start_.tries;
-    if (tries.last) {
-      if (repair.peers.empty() && repair.may_use_own_log) return std::nullopt;
-      // With `auto`, the peers say that too, and the member starts over as any removed one does.
-      if (tries.last->result.outcome == recovery::RepairResult::Outcome::kRemoved && !config_.is_auto()) {
-        return action::Refuse{{tries.last->result.error, kRepairFailed}};
-      }
-      const bool is_overdue = tries.spent >= (tries.needs_leader ? kLeaderSnapshotPatience : kRepairPatience);
-      if (is_overdue && tries.count >= kRepairTriesMin && !tries.last->is_snapshot_on_its_way) return action::GiveUpRepair();
-    }
+  // The file has diverged with the store, and our replay of Go's entries need not give Go's results.
+  bool trusts_own_files() const { return !survey_.marks.store.divergence && store_.database != DatabaseRole::kLostResults; }
+
+  // Storage that gives I/O errors often comes back, and then nothing needs to be rebuilt. Own files that have just given a
+  // store which fails would give the same again.
+  bool may_use_own_files(const Status& error) const {
+    const bool may_pass = storage::may_pass(error) && attempts_.read_errors.lasted < storage::kIoErrorPatience;
+    const bool needs_peer = start_.damage && start_.damage->found.needs_peer;
+    return trusts_own_files() && !may_pass && !needs_peer && !attempts_.has_used_own_files;
+  }
+
+  Action replace_store(RepairSource source, const Status& error) const {
+    const std::optional<std::string>& divergence = survey_.marks.store.divergence;
+    const size_t number = repair_ != nullptr ? repair_->peer_tries : 0;
+    return action::ReplaceStore{{.source = source,
+                                 .cause = divergence.value_or(datadir::cause_of(error)),
+                                 .self = log_.self,
+                                 .cluster_id = log_.cluster_id,
+                                 .term = log_.term,
+                                 .log_start = log_.start,
+                                 .peers = log_.peers,
+                                 .has_diverged = divergence.has_value(),
+                                 .lineage = survey_.lineage,
+                                 .last_index = log_.last_index,
+                                 .trusts_own_files = trusts_own_files()},
+                                number,
+                                repair_ != nullptr && number == 0 ? base::Duration(0) : pause_before_try()};
+  }
+
+  base::Duration pause_before_try() const {
     // A member that can serve has spent the pause for its failures in service, and only needs the shortest between two tries.
     datadir::FailedRepairs failed = attempts_.failed_repairs;
-    if (start_.can_serve) failed = {tries.last ? std::optional(base::Duration(0)) : std::nullopt};
-    if (!start_.can_serve && failed.closings > 0) failed = {};
-    const int64_t now_ms = survey_.unix_ms + tries.spent / std::chrono::milliseconds(1);
-    return action::ReplaceStore{std::move(repair), tries.count, survey_.marks.repairs.backoff(now_ms, failed)};
+    if (can_serve()) failed = {repair_ != nullptr ? std::optional(base::Duration(0)) : std::nullopt};
+    if (!can_serve() && failed.closings > 0) failed = {};
+    const base::Duration spent = repair_ != nullptr ? repair_->spent : base::Duration(0);
+    return survey_.marks.repairs.backoff(survey_.unix_ms + spent / std::chrono::milliseconds(1), failed);
+  }
+
+  bool can_serve() const { return start_.damage && start_.damage->can_serve; }
+
+  // Damage that has stopped the member may have passed, or the member has written the value again while it closed.
+  bool opens_again() const {
+    return can_serve() || (start_.damage && start_.damage->was_open && attempts_.stops_by_damage == 1);
+  }
+
+  static Action refuse_for_lack_of_source(const Status& error) {
+    const std::string text = datadir::cause_of(error) + "; " + std::string(storage::kRecoveryAdvice);
+    return action::Refuse{{Status(error.code(), text, error.cause())}, /*lacks_source=*/true};
   }
 
   const Survey& survey_;
@@ -222,6 +273,7 @@ class Planner {
   const Survey::Log& log_ = survey_.log;
   const Survey::Store& store_ = survey_.store;
   const Attempts::Start& start_ = attempts_.start;
+  const Attempts::Repairing* const repair_ = std::get_if<Attempts::Repairing>(&attempts_.state);  // null: no try has failed
 };
 
 }  // namespace

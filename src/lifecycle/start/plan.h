@@ -2,8 +2,10 @@
 //
 // Invariants:
 // - Divergence is durable before anything acts on it.
-// - Damage is not stored, and counts for one repair. If that finds no snapshot, the store is opened again.
-// - A log is restarted only from a store, and a store is replaced only beside a sound log. So the member has forgotten nothing
+// - Damage is not stored, and counts for one repair. If that finds no source, the store is opened again.
+// - A repair tries the member's own files once, and then its peers. Only a peer repairs a diverged store.
+// - A log is restarted only from sound data, and a store is replaced only beside a sound log. So the member has forgotten
+// nothing
 //   that it acknowledged.
 // - A store without its log never begins as a new member, unless the operator has emptied the directory as Go etcd's runbooks
 // do.

@@ -5,7 +5,8 @@
 #include <vector>
 
 #include "base/log.h"
-#include "datadir/repair/store_from_log.h"
+#include "datadir/repair/damaged_values.h"
+#include "datadir/repair/recent_writes.h"
 #include "io/overlay_disk.h"
 #include "lifecycle/start/life.h"
 #include "storage/leveldb/leveldb_engine.h"
@@ -35,7 +36,9 @@ class Prediction final : public Shell {
     if (std::holds_alternative<action::SetStoreAside>(action))
       steps_.emplace_back("sets the store aside, as member/snap is gone");
     if (const auto* const refusal = std::get_if<action::Refuse>(&action)) {
-      steps_.push_back("exits: " + datadir::cause_of(refusal->failure.error));
+      const std::string cause = datadir::cause_of(refusal->failure.error);
+      runs_ = false;
+      steps_.push_back(refusal->lacks_source ? without_source(cause, /*has_peers=*/false) : "exits: " + cause);
     }
   }
 
@@ -43,31 +46,27 @@ class Prediction final : public Shell {
 
   void replace_store(const action::ReplaceStore& replace, const Done& done) override {
     runs_ = false;
-    if (replace.plan.has_diverged) return end("needs another member, because its store has diverged", done);
-    if (!replace.plan.trusts_own_files()) return end("needs another member: " + replace.plan.cause, done);
-    const base::Status repaired = datadir::repair_store_in_place(config_, trial_).status();
-    if (repaired.ok())
-      return end("repairs the store from its own log or export if no other member can, and nothing is lost", done);
-    if (lacks_only_values_ && replace.plan.peers.empty()) {
-      return end(
-          "fails the requests that need that value until its key is overwritten or deleted, and compacted; if it exits "
-          "instead, it needs `etcdutl salvage`: " +
-              replace.plan.cause,
-          done);
+    const recovery::RepairPlan& plan = replace.plan;
+    if (plan.source == recovery::RepairSource::kPeers) {
+      if (plan.has_diverged) return end("needs another member, because its store has diverged", done);
+      return end(plan.trusts_own_files ? without_source(plan.cause, /*has_peers=*/true) : "needs another member: " + plan.cause,
+                 done);
     }
-    const std::string otherwise = "needs another member with a sound store, or else `etcdutl salvage`: " + replace.plan.cause;
-    if (replace.plan.database != datadir::DatabaseRole::kWholeExport) return end(otherwise, done);
-    // The export is no longer whole once the member has run.
-    if (may_run_first_)
-      return end("rebuilds the store from member/snap/db if the start needs that part, and otherwise " + otherwise, done);
-    end("rebuilds the store from member/snap/db if no other member can repair it, and nothing is lost", done);
+    const bool uses_file = plan.source == recovery::RepairSource::kDatabaseFile;
+    const base::Status usable = uses_file ? recovery::check_database_file(config_, trial_, plan)
+                                          : datadir::take_back_recent_writes(config_, trial_).status();
+    if (!usable.ok()) return done(event::StoreNotReplaced{usable});
+    end(uses_file ? "rebuilds the store from member/snap/db and the log, and nothing is lost"
+                  : "repairs the store from its own log, by applying its recent writes again",
+        done);
   }
 
   // A running member finds the damage that a start does not read.
-  void run(const action::Run& /*run*/, datadir::SurveyedFiles files, const Done& done) override {
+  void run(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& /*failed*/,
+           const Done& done) override {
     runs_ = true;
     members_ = files.legacy.members();
-    if (files.store.kind == datadir::FoundStore::Kind::kDatabase) return end("tries to import " + files.store.path, done);
+    if (opening.imports_database) return end("tries to import " + files.store.path, done);
     if (is_sound_) return end("runs", done);
     files = {};
     io::OverlayDisk unchanged(disk());
@@ -77,11 +76,14 @@ class Prediction final : public Shell {
     if (read.ok()) return end("runs, and needs none of the damaged parts", done);
     const std::unique_ptr<storage::EngineIterator> row = (*store)->iterate_outlines();
     for (row->seek(std::string(1, '\0')); row->valid();) row->next();
-    may_run_first_ = true;
     lacks_only_values_ = row->status().ok();
     steps_.emplace_back(lacks_only_values_ ? "runs, and finds a damaged value"
                                            : "runs, unless it needs the damaged part of the store");
-    done(event::Damaged{{datadir::cause_of(read)}});
+    if (lacks_only_values_ && datadir::can_rewrite_values(trial_, config_)) {
+      runs_ = false;
+      return end("repairs the store from member/snap/db, and nothing is lost", done);
+    }
+    done(event::Damaged{.found = {datadir::cause_of(read)}, .was_open = false});
   }
 
   // The default flags lead to none of these.
@@ -93,6 +95,13 @@ class Prediction final : public Shell {
   void halt(const action::Halt& /*halt*/, const Done& done) override { end("waits", done); }
 
  private:
+  std::string without_source(const std::string& cause, bool has_peers) const {
+    if (!lacks_only_values_ || has_peers) return "needs another member with a sound store, or else `etcdutl salvage`: " + cause;
+    return "fails the requests that need that value until its key is overwritten or deleted, and compacted; if it exits "
+           "instead, it needs `etcdutl salvage`: " +
+           cause;
+  }
+
   void end(std::string step, const Done& done) {
     steps_.push_back(std::move(step));
     done(event::Stopped());
@@ -105,7 +114,7 @@ class Prediction final : public Shell {
   Life life_{config_, *this};
   std::vector<std::string> steps_;
   std::vector<cluster::Member> members_;
-  bool is_restarting_log_ = false, runs_ = false, lacks_only_values_ = false, may_run_first_ = false;
+  bool is_restarting_log_ = false, runs_ = false, lacks_only_values_ = false;
 };
 
 }  // namespace

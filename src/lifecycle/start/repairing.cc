@@ -27,10 +27,15 @@ namespace {
 
 using recovery::RepairResult;
 
-constexpr const char* kDisplacedAdvice =
-    "if the cluster was restored without this member, its data is of another history: move the data directory away, and add "
-    "the "
-    "member to the restored cluster";
+std::string advice_after(RepairResult::Outcome outcome) {
+  if (outcome == RepairResult::Outcome::kLocalFault)
+    return "give this member's disk room for two more copies of the store, or fix it";
+  if (outcome == RepairResult::Outcome::kOtherCluster) {
+    return "if the cluster was restored without this member, its data is of another history: move the data directory away, and "
+           "add the member to the restored cluster";
+  }
+  return "start a member whose data is sound; if there is none, stop this one and " + std::string(storage::kRecoveryAdvice);
+}
 
 // The last resort, with what it needs of a member. The repair's worker is busy with attempts, so this has its own.
 struct LeaderSnapshotSource {
@@ -58,8 +63,8 @@ class Repair final : public RepairStep {
  private:
   web::Outage outage() const;
   base::Status start(base::Duration pause);
-  void attempt();
-  void finish_attempt(const RepairResult& result, base::Duration took);
+  void attempt(recovery::RepairSource source, size_t number);
+  void finish_attempt(recovery::RepairSource source, const RepairResult& result, base::Duration took);
   void serve_peers();
 
   const StepContext& context_;
@@ -70,21 +75,22 @@ class Repair final : public RepairStep {
   base::Worker& worker_ = runtime_.add_worker("etcd-helper");
   const datadir::PastRepairs past_ = datadir::load_past_repairs(runtime_.disk(), context_.config.member_dir());
   std::unique_ptr<LeaderSnapshotSource> leader_;  // null: not needed so far
-  size_t attempts_ = 0;
-  std::string last_error_;  // why the last attempt failed
+  bool has_begun_ = false, serves_peers_ = false;
+  std::string last_error_;  // why the last attempt with the peers failed
 };
 
 Event Repair::run(const action::ReplaceStore& replace) {
-  if (const base::Status started = replace.number == 0 ? start(replace.pause) : base::Status(); !started.ok()) {
-    return Failure{started, kRepairFailed};
-  }
-  return standby_.run_once([&] { runtime_.loop().after(replace.pause, [this] { attempt(); }); });
+  const base::Status started = std::exchange(has_begun_, true) ? base::Status() : start(replace.pause);
+  if (!started.ok()) return Failure{started, kRepairFailed};
+  return standby_.run_once(
+      [&] { runtime_.loop().after(replace.pause, [&] { attempt(replace.plan.source, replace.number); }); });
 }
 
 web::Outage Repair::outage() const {
   const char* const reason =
-      attempts_ > 0 ? "etcdserver: this member's store is damaged; waiting for a healthy member to repair it from, see the log"
-                    : "etcdserver: this member's store is damaged and is being repaired";
+      !last_error_.empty()
+          ? "etcdserver: this member's store is damaged; waiting for a healthy member to repair it from, see the log"
+          : "etcdserver: this member's store is damaged and is being repaired";
   return {reason, past_.total};
 }
 
@@ -102,10 +108,11 @@ base::Status Repair::start(base::Duration pause) {
   return context_.probes.answer(Probes::Clients::kReject, outage());
 }
 
-void Repair::attempt() {
+void Repair::attempt(recovery::RepairSource source, size_t number) {
   if (standby_.is_finished()) return;
-  if (attempts_ == 0) serve_peers();
+  if (!std::exchange(serves_peers_, true)) serve_peers();
   recovery::RepairPlan plan = plan_;
+  plan.source = source;
   recovery::FetchSnapshot fetch =
       recovery::fetch_from_peers(context_.config, runtime_.disk(), context_.ports.dial_options(), proofs_);
   const bool has_snapshot = leader_ != nullptr && leader_->snapshot.received().has_value();
@@ -116,40 +123,40 @@ void Repair::attempt() {
     fetch = [&disk = runtime_.disk(), dial = context_.ports.dial_options(),
              received](const recovery::SnapshotRequest& request) {
       if (base::Status confirmed = recovery::find_witness(dial, request.plan, request.peer); !confirmed.ok())
-        return RepairResult(RepairResult::Outcome::kUnconfirmed, confirmed);
+        return RepairResult(confirmed);
       const base::Status moved = disk.rename(received.path, request.path);
       return moved.ok() ? RepairResult(received.term) : RepairResult(moved);
     };
   }
   const auto result = std::make_shared<RepairResult>(base::Status());
   worker_.submit(
-      [this, result, plan, fetch, number = attempts_++] {
+      [this, result, plan, fetch, number] {
         *result = recovery::repair_store(context_.config, runtime_.disk(), runtime_.clock(), plan, fetch, number);
       },
-      [this, result, has_snapshot, began = runtime_.clock().now()] {
+      [this, source, result, has_snapshot, began = runtime_.clock().now()] {
         if (has_snapshot && !result->ok()) leader_->snapshot.discard();
-        if (!standby_.is_finished()) finish_attempt(*result, runtime_.clock().now() - began);
+        if (!standby_.is_finished()) finish_attempt(source, *result, runtime_.clock().now() - began);
       });
 }
 
-void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
+void Repair::finish_attempt(recovery::RepairSource source, const RepairResult& result, base::Duration took) {
   if (result.ok()) return standby_.finish(event::Done());
-  if (plan_.peers.empty() && plan_.may_use_own_log) base::log::warn(kRepairFailed, {{"error", result.error}});
+  if (source != recovery::RepairSource::kPeers) {
+    const char* const name = source == recovery::RepairSource::kDatabaseFile ? datadir::kExportSource : datadir::kOwnLogSource;
+    base::log::warn(kRepairFailed, {{"source", name}, {"error", datadir::cause_of(result.error)}});
+    return standby_.finish(event::StoreNotReplaced{result, took});
+  }
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) {
     leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
     leader_->snapshot.set_make_room([this] { return recovery::make_room_for_repair(context_.config, runtime_.disk(), plan_); });
   }
-  const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
-  context_.probes.set_outage(outage());
   const bool is_removed = result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto();
-  if (!plan_.peers.empty() && !is_removed &&
-      std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
-    const std::string advice = is_displaced ? kDisplacedAdvice
-                                            : "start a member whose data is sound; if there is none, stop this one and " +
-                                                  std::string(storage::kRecoveryAdvice);
-    base::log::warn("waiting for a healthy member to repair the store from",
-                    {{"cause", plan_.cause}, {"error", result.error}, {"advice", advice}});
+  if (!is_removed && std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
+    const bool is_local = result.outcome == RepairResult::Outcome::kLocalFault;
+    base::log::warn(is_local ? kRepairFailed : "waiting for a healthy member to repair the store from",
+                    {{"cause", plan_.cause}, {"error", result.error}, {"advice", advice_after(result.outcome)}});
   }
+  context_.probes.set_outage(outage());
   standby_.finish(event::StoreNotReplaced{result, took, leader_ != nullptr && leader_->snapshot.is_on_its_way()});
 }
 

@@ -45,7 +45,7 @@ base::Status refuse_clients_while_waiting(const StepContext& context, const std:
 // Retries until the mark of a diverged store is durable.
 Event record_verdict(const StepContext& context, const std::string& verdict);
 
-// Tries to get a snapshot from a peer. The member neither votes nor accepts entries. The peer port answers 503, so that the
+// Tries to replace the store. The member neither votes nor accepts entries. The peer port answers 503, so that the
 // others treat it as down.
 using RepairStep = RepeatedStep<action::ReplaceStore>;
 std::unique_ptr<RepairStep> begin_repair(const StepContext& context, const recovery::RepairPlan& plan);

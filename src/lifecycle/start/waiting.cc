@@ -91,7 +91,7 @@ class Waiting final : public ConsultStep {
   Event run(const action::Consult& consult, const datadir::Survey& survey) override;
 
  private:
-  Status begin(const datadir::Survey& survey);
+  Status begin(const datadir::Survey& survey, bool draws_cluster_id);
   std::function<void(Starter::Listed)> backup_reader();
   void show_reason(const std::string& reason, bool meets_other_lineage);
   rpc::HttpResponse handle_peer_request(const rpc::HttpRequest& http);
@@ -133,10 +133,10 @@ rpc::HttpResponse Waiting::handle_peer_request(const rpc::HttpRequest& http) {
   return web::plain_error(503, "the member has not started yet");
 }
 
-Status Waiting::begin(const datadir::Survey& survey) {
+Status Waiting::begin(const datadir::Survey& survey, bool draws_cluster_id) {
   members_.set_dialling(context_.ports.dial_options());
   Status status = survey.log.exists ? Status() : check_files_before_joining(context_.config);
-  if (status.ok()) status = starter_.open(survey);
+  if (status.ok()) status = starter_.open(survey, draws_cluster_id);
   const auto handler = [this](const std::shared_ptr<rpc::HttpCall>& call) {
     call->finish(handle_peer_request(call->request()));
   };
@@ -149,7 +149,8 @@ Event Waiting::run(const action::Consult& consult, const datadir::Survey& survey
   };
   return standby_.run_once([&] {
     if (consult.decision) return starter_.follow(*consult.decision, finish);
-    const Status opened = std::exchange(has_begun_, true) ? starter_.open(survey) : begin(survey);
+    const bool draws = consult.draws_cluster_id;
+    const Status opened = std::exchange(has_begun_, true) ? starter_.open(survey, draws) : begin(survey, draws);
     opened.ok() ? starter_.ask(finish) : finish(opened);
   });
 }

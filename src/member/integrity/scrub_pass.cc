@@ -69,7 +69,7 @@ ScrubPass::ScrubPass(const cluster::Config& config, io::Disk& disk, const storag
       snap_dir_(config.snap_dir()),
       saved_index_(saved_index.value_or(Index(0))),
       steps_{{Kind::kRows, std::string(1, '\0')}, {Kind::kManifest, {}}, {Kind::kValueFiles, {}}, {Kind::kListStore, {}}} {
-  if (saved_index) steps_.insert(steps_.end(), {{Kind::kListIndex, {}}, {Kind::kListSegments, {}}});
+  if (saved_index) steps_.insert(steps_.end(), {{Kind::kListIndex, {}}, {Kind::kListSegments, {}}, {Kind::kDatabase, {}}});
 }
 
 Result<uint64_t> ScrubPass::step() {
@@ -93,7 +93,10 @@ Result<uint64_t> ScrubPass::run(const Step& step) {
     case Kind::kListStore:
       return list_store_files();
     case Kind::kDevice:
+    case Kind::kDatabaseDevice:
       return check_device(step);
+    case Kind::kDatabase:
+      return check_database();
     case Kind::kListIndex:
       return list_index_files();
     case Kind::kIndexFile:
@@ -117,6 +120,8 @@ void ScrubPass::record_damage(const Status& damage) {
     outcome_.index_file = step.number;
   } else if (step.kind == Kind::kListSegments || step.kind == Kind::kSegment || step.kind == Kind::kWholeLog) {
     outcome_.log = damage;
+  } else if (step.kind == Kind::kDatabase || step.kind == Kind::kDatabaseDevice) {
+    outcome_.database = damage;
   } else if (step.kind == Kind::kSnaps) {
     outcome_.snap = damage;
   } else {
@@ -169,7 +174,7 @@ Result<uint64_t> ScrubPass::read_rows(const std::string& first) {
   return row->status().ok() ? Result<uint64_t>(bytes) : row->status();
 }
 
-// Comes after all other steps, which show that the cached copy is the right one.
+// Comes after all other steps, because a damaged value is cheaper to repair than a block below the page cache.
 Result<uint64_t> ScrubPass::list_store_files() {
   if (steps_.size() > 1) {
     steps_.push_back({Kind::kListStore, {}});
@@ -184,14 +189,22 @@ Result<uint64_t> ScrubPass::list_store_files() {
 Result<uint64_t> ScrubPass::check_device(const Step& step) {
   const Result<io::FileInfo> info = disk_.stat(step.name);
   if (!info.ok() && info.status().code() != Code::kNotFound) return info.status();
-  if (!info.ok() || info->is_dir || info->size_bytes <= step.offset) return uint64_t{0};
-  const uint64_t end = std::min(info->size_bytes, step.offset + kScrubDeviceStepBytes);
-  if (Status same = io::check_device_matches_cache(disk_, step.name, step.offset, end); !same.ok()) {
-    damaged_value_.is_cached = true;
-    return same;
-  }
-  if (end < info->size_bytes) steps_.insert(steps_.begin() + 1, {Kind::kDevice, step.name, 0, end});
+  const uint64_t size = info.ok() && !info->is_dir ? std::min(info->size_bytes, step.end) : 0;
+  if (size <= step.offset) return uint64_t{0};
+  const uint64_t end = std::min(size, step.offset + kScrubDeviceStepBytes);
+  if (Status same = io::check_device_matches_cache(disk_, step.name, step.offset, end); !same.ok()) return same;
+  if (end < size) steps_.insert(steps_.begin() + 1, {step.kind, step.name, 0, end, step.end});
   return end - step.offset;
+}
+
+// --- member/snap/db ---
+
+Result<uint64_t> ScrubPass::check_database() {
+  const Result<uint64_t> bytes = database_.step();
+  if (!bytes.ok()) return bytes;
+  const Step compare{Kind::kDatabaseDevice, cluster::Paths{member_dir_}.database(), 0, 0, database_.file_bytes()};
+  steps_.insert(steps_.begin() + 1, database_.done() ? compare : Step{Kind::kDatabase, {}});
+  return bytes;
 }
 
 // --- the saved index ---

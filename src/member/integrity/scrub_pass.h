@@ -1,7 +1,7 @@
 // One pass of the scrub over a running member's files, in bounded steps: LevelDB's manifest, logs and tables, every row and its
-// value, the saved index, the WAL and the .snap files. Their checksums are verified through the page cache, and then the
-// device is compared with that (io/page_cache.h). It also notices files that are missing. Only the snap directory is changed:
-// it is created if it is gone, and a damaged file in it is renamed to *.broken. Blocking; one thread at a time.
+// value, member/snap/db, the saved index, the WAL and the .snap files. Their checksums are verified through the page cache, and
+// the device is compared with that (io/page_cache.h). It also notices files that are missing. Only the snap directory is
+// changed: it is created if it is gone, and a damaged .snap file is renamed to *.broken. Blocking; one thread at a time.
 #pragma once
 
 #include <cstdint>
@@ -12,15 +12,17 @@
 
 #include "base/ids.h"
 #include "cluster/config.h"
+#include "cluster/paths.h"
 #include "io/disk.h"
+#include "member/integrity/database_check.h"
 #include "storage/leveldb/leveldb_engine.h"
 
 namespace member {
 
 struct ScrubOutcome {
-  base::Status store, log, index, snap;  // the damage found in each
-  uint32_t index_file = 0;               // the number of the file that `index` is about
-  base::Index snapshot_index;            // of the log's newest snapshot record
+  base::Status store, database, log, index, snap;  // the damage found in each
+  uint32_t index_file = 0;                         // the number of the file that `index` is about
+  base::Index snapshot_index;                      // of the log's newest snapshot record
 };
 
 // Empty if the key is unknown.
@@ -28,7 +30,6 @@ struct DamagedValue {
   std::string key;
   int64_t revision = 0;
   std::string row;
-  bool is_cached = false;  // the damage is only on the device: the whole store has passed its checks in the page cache
   friend bool operator==(const DamagedValue&, const DamagedValue&) = default;
 };
 
@@ -48,6 +49,7 @@ class ScrubPass {
   bool done() const { return steps_.empty(); }
   // About the step that has just failed.
   bool reads_rows() const { return steps_.front().kind == Kind::kRows; }
+  bool reads_device() const { return steps_.front().kind == Kind::kDevice; }
   const DamagedValue& damaged_value() const { return damaged_value_; }
   const ScrubOutcome& outcome() const { return outcome_; }
 
@@ -59,6 +61,8 @@ class ScrubPass {
     kRows,
     kListStore,
     kDevice,
+    kDatabase,
+    kDatabaseDevice,
     kListIndex,
     kIndexFile,
     kListSegments,
@@ -68,9 +72,9 @@ class ScrubPass {
   };
   struct Step {
     Kind kind;
-    std::string name;     // a path; for kRows, the first row
-    uint32_t number = 0;  // of an index file
-    uint64_t offset = 0;  // for kDevice
+    std::string name;                       // a path; for kRows, the first row
+    uint32_t number = 0;                    // of an index file
+    uint64_t offset = 0, end = UINT64_MAX;  // of what is still to be compared with the device
   };
 
   base::Result<uint64_t> run(const Step& step);
@@ -79,6 +83,7 @@ class ScrubPass {
   base::Result<uint64_t> read_rows(const std::string& first);
   base::Result<uint64_t> list_store_files();
   base::Result<uint64_t> check_device(const Step& step);
+  base::Result<uint64_t> check_database();
   base::Result<uint64_t> list_index_files();
   base::Result<uint64_t> check_index_file(uint32_t number) const;
   base::Result<uint64_t> list_segments();
@@ -91,6 +96,7 @@ class ScrubPass {
   const std::string member_dir_, store_dir_, wal_dir_, snap_dir_;
   const base::Index saved_index_;
   std::deque<Step> steps_;
+  DatabaseCheck database_{disk_, cluster::Paths{member_dir_}.database()};
   std::vector<std::string> segments_;  // names, oldest first
   size_t segments_read_ = 0;
   base::Index highest_index_;  // of the entries and snapshot records read so far

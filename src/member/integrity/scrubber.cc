@@ -90,7 +90,8 @@ void Scrubber::finish_pass() {
   const ScrubOutcome outcome = std::exchange(pass_, nullptr)->outcome();
   const base::Clock& clock = environment_.loop.clock();
   const base::Duration took = clock.now() - began_;
-  const bool is_damaged = !outcome.store.ok() || !outcome.log.ok() || !outcome.index.ok() || !outcome.snap.ok();
+  const bool is_damaged =
+      !outcome.store.ok() || !outcome.database.ok() || !outcome.log.ok() || !outcome.index.ok() || !outcome.snap.ok();
   base::log::info("finished a scrub", {{"found-damage", is_damaged}, base::log::Field::duration("took", took.count())});
   if (std::exchange(is_whole_pass_, true)) {
     const int64_t unix_seconds = clock.unix_ns() / 1'000'000'000;

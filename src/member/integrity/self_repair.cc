@@ -8,8 +8,8 @@
 #include "base/log.h"
 #include "base/read_time.h"
 #include "datadir/data_dir.h"
-#include "datadir/repair/store_from_log.h"
-#include "io/page_cache.h"
+#include "datadir/repair/damaged_values.h"
+#include "datadir/repair/reached_index.h"
 #include "member/integrity/peer_hash.h"
 #include "member/metrics.h"
 #include "mvcc/store.h"
@@ -22,30 +22,12 @@ namespace {
 constexpr base::Duration kDivergedRestartDelay = std::chrono::seconds(5);
 // Operators who enable etcd's periodic checks expect their CORRUPT alarm, so those get time to raise it.
 constexpr base::Duration kCorruptAlarmRestartDelay = std::chrono::seconds(10);
-// A peer that cannot answer spends at most a tenth of its time on our hashes, unless one takes over six seconds.
+// A source that fails its check is checked for at most a tenth of the time, unless one takes over six seconds.
 constexpr int kDonorPauseFactor = 10;
 constexpr base::Duration kDonorPauseMin = std::chrono::seconds(1), kDonorPauseMax = std::chrono::seconds(60);
 constexpr base::Duration kDonorHashTimeout = std::chrono::seconds(5);  // plus the time to read the store
-constexpr base::Duration kDonorPatience = std::chrono::seconds(3);     // for an answer, before the own log is tried
 constexpr uint64_t kRewrittenRangeBytes = 64u << 20;  // of the values after a damaged one, which may share its block
 constexpr std::string_view kStoreDamageState = "store damage";
-constexpr const char* kPageCacheSource = "the page cache";
-
-// Returns the number of blocks.
-base::Result<size_t> write_back_folder(io::Disk& disk, const std::string& dir) {
-  const base::Result<std::vector<std::string>> names = disk.list(dir);
-  if (!names.ok()) return names.status();
-  size_t blocks = 0;
-  for (const std::string& name : *names) {
-    const std::string path = io::join(dir, name);
-    // Only files that need it are opened for writing.
-    if (!storage::is_unreadable(io::check_device_matches_cache(disk, path, 0, UINT64_MAX))) continue;
-    const base::Result<size_t> written = io::write_back_stale_blocks(disk, path);
-    if (written.ok()) blocks += *written;
-    if (!written.ok() && written.status().code() != base::Code::kNotFound) return written;
-  }
-  return blocks;
-}
 
 }  // namespace
 
@@ -106,7 +88,6 @@ void SelfRepair::on_still_damaged(const base::Status& damage, const DamagedValue
   }
   const base::Instant now = clock_.now();
   if (!failing_since_) failing_since_ = now;
-  if (!is_confirmed_) confirmed_at_ = now;
   damaged_value_ = value;
   is_confirmed_ = is_confirmed_ || storage::is_damage(damage) || now - *failing_since_ >= storage::kIoErrorPatience;
   // Only the log names the key, because every user may read the finding.
@@ -148,86 +129,86 @@ std::optional<datadir::StoreFinding> SelfRepair::repair_cause() const {
 void SelfRepair::tick(base::Instant now) {
   if (is_ending_) return;
   if (now >= check_log_again_at_) scrubber_.check_log();
-  if (wants_write_back()) write_back();
-  if (wants_own_log(now)) rewrite_values();
+  if (wants_values()) rewrite_values();
   if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
-  if (divergence_.holds() && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
-  if (!wants_donor()) return;
+  if (divergence_.holds() && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart(/*needs_peer=*/true);
+  if (!wants_source()) return;
+  base::Instant& next_file_check = next_check_at_[membership_.self()];
+  if (now >= next_file_check) {
+    next_file_check = base::Instant::max();
+    check_database(std::make_shared<DatabaseCheck>(environment_.files, config_.paths().database()), now);
+  }
+  if (next_file_check == base::Instant::max() || environment_.members == nullptr) return;
   for (const cluster::Member& peer : cluster::other_members(membership_)) {
-    if (now >= next_hash_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
+    if (now >= next_check_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
   }
 }
 
+// Once for each damage.
+bool SelfRepair::wants_values() const {
+  return is_confirmed_ && config_.self_repair && !divergence_.holds() && !is_rewriting_ && !damaged_value_.key.empty() &&
+         tried_damage_ != store_damage();
+}
+
+void SelfRepair::rewrite_values() {
+  const auto count = std::make_shared<datadir::RewrittenValues>();
+  tried_damage_ = store_damage();
+  is_rewriting_ = true;
+  const auto rewrite = [count, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
+                        &config = config_] {
+    *count = datadir::rewrite_values(store, disk, config, row, kRewrittenRangeBytes);
+  };
+  environment_.engine_writer().submit(rewrite, [this, count] {
+    is_rewriting_ = false;
+    if (is_ending_ || count->written == 0) return;
+    is_confirmed_ = false;  // until the check fails again
+    on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, datadir::kExportSource);
+  });
+}
+
 // A member with a damaged log would not come back.
-bool SelfRepair::wants_donor() const {
-  if (damaged_value_.is_cached && is_rewriting_) return false;
-  return is_confirmed_ && !divergence_.holds() && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
+bool SelfRepair::wants_source() const {
+  return is_confirmed_ && !is_rewriting_ && !divergence_.holds() && repair_cause() && log_damage_.empty() &&
          parts_.has_room_for_copy();
+}
+
+void SelfRepair::check_database(const std::shared_ptr<DatabaseCheck>& check, base::Instant began) {
+  const auto index = std::make_shared<base::Result<base::Index>>(base::Index(0));
+  const auto step = [check, index, &disk = environment_.files, dir = config_.member_dir()] {
+    const base::Status read = check->step().status();
+    if (!read.ok()) *index = read;
+    if (check->file_bytes() > 0) *index = datadir::exported_index(disk, dir);
+  };
+  scrub_worker(environment_).submit(step, [this, check, index, began] {
+    if (is_ending_) return;
+    if (index->ok() && !check->done()) return check_database(check, began);
+    // A file that has stopped following the damaged store is of use until the log takes its next snapshot.
+    on_source_checked(membership_.self(), began, check->file_bytes() > 0 && **index >= parts_.snapshot_index());
+  });
 }
 
 // Go etcd and earlier releases have this page too. A peer that does not know of its own damage finds it here.
 void SelfRepair::ask_for_hash(const cluster::Member& peer) {
-  next_hash_at_[peer.id] = base::Instant::max();
+  next_check_at_[peer.id] = base::Instant::max();
   const auto on_answer = [this, id = peer.id, sent = clock_.now(),
                           revision = parts_.keys.current_revision()](const base::Result<HashAnswer>& hash) {
-    if (is_ending_) return;
-    next_hash_at_[id] = clock_.now() + std::clamp(kDonorPauseFactor * (clock_.now() - sent), kDonorPauseMin, kDonorPauseMax);
-    if (hash.ok() && hash->current_revision >= revision && wants_donor()) restart();
+    if (!is_ending_) on_source_checked(id, sent, hash.ok() && hash->current_revision >= revision);
   };
   const base::Duration timeout = kDonorHashTimeout + base::read_time_max(parts_.keys.row_bytes());
   fetch_hash(*environment_.members, membership_.cluster_id(), peer, 0, timeout, on_answer);
 }
 
-// Once for each damage. It comes before the peers, because it needs no restart.
-bool SelfRepair::wants_write_back() const {
-  return is_confirmed_ && config_.self_repair && damaged_value_.is_cached && !is_rewriting_ && tried_damage_ != store_damage();
+void SelfRepair::on_source_checked(base::NodeId id, base::Instant began, bool is_sound) {
+  next_check_at_[id] = clock_.now() + std::clamp(kDonorPauseFactor * (clock_.now() - began), kDonorPauseMin, kDonorPauseMax);
+  is_sound&& wants_source() ? restart(/*needs_peer=*/id != membership_.self()) : tick(clock_.now());
 }
 
-void SelfRepair::write_back() {
-  const auto blocks = std::make_shared<base::Result<size_t>>(size_t{0});
-  tried_damage_ = store_damage();
-  is_rewriting_ = true;
-  const auto write = [blocks, &disk = environment_.files, dir = config_.paths().store()] {
-    *blocks = write_back_folder(disk, dir);
-  };
-  scrub_worker(environment_).submit(write, [this, blocks] {
-    is_rewriting_ = false;
-    if (is_ending_) return;
-    if (!blocks->ok()) return base::log::warn("cannot write the page cache back to the store", {{"error", blocks->status()}});
-    is_confirmed_ = false;  // until the check fails again
-    if (**blocks > 0) on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, kPageCacheSource);
-  });
-}
-
-// Once for each damage, and only while no peer is about to answer.
-bool SelfRepair::wants_own_log(base::Instant now) const {
-  if (!is_confirmed_ || !config_.self_repair || divergence_.holds() || is_rewriting_ || damaged_value_.row.empty())
-    return false;
-  const auto is_asked = [](const auto& peer) { return peer.second == base::Instant::max(); };
-  const bool awaits_peer = now < confirmed_at_ + kDonorPatience || std::ranges::any_of(next_hash_at_, is_asked);
-  return (membership_.members().size() <= 1 || !awaits_peer) && tried_damage_ != store_damage();
-}
-
-void SelfRepair::rewrite_values() {
-  const auto source = std::make_shared<const char*>(nullptr);
-  tried_damage_ = store_damage();
-  is_rewriting_ = true;
-  const auto rewrite = [source, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
-                        &config = config_] {
-    *source = datadir::rewrite_values(store, disk, config, row, kRewrittenRangeBytes);
-  };
-  environment_.engine_writer().submit(rewrite, [this, source] {
-    is_rewriting_ = false;
-    if (is_ending_ || *source == nullptr) return;
-    is_confirmed_ = false;  // until the check fails again
-    on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, *source);
-  });
-}
-
-void SelfRepair::restart() {
+void SelfRepair::restart(bool needs_peer) {
   is_ending_ = true;
-  environment_.loop.post([this, cause = repair_cause().value_or(datadir::StoreFinding())] { restart_(cause); });
+  datadir::StoreFinding cause = repair_cause().value_or(datadir::StoreFinding());
+  cause.needs_peer = needs_peer;
+  environment_.loop.post([this, cause] { restart_(cause); });
 }
 
 // --- other files ---
@@ -260,6 +241,8 @@ void SelfRepair::replace_snap_file(const ScrubOutcome& outcome) {
 
 void SelfRepair::on_scrubbed(const ScrubOutcome& outcome) {
   if (!outcome.store.ok()) on_damage(outcome.store, storage::Evidence::kFailedRead);
+  if (!outcome.database.ok() && parts_.rewrite_database())
+    on_file_replaced("replacing the damaged database file", outcome.database);
   if (!outcome.index.ok()) parts_.rebuild_index(outcome.index_file, outcome.index);
   if (!outcome.snap.ok()) replace_snap_file(outcome);
   if (outcome.log.cause() == base::Cause::kIoError && clock_.now() < check_log_again_at_) {

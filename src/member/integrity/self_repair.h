@@ -2,10 +2,11 @@
 //
 //   damage       1. A read, a write or the scrubber meets it. That is a finding in memory; only that request fails.
 //                2. The store is read again (store_check.h). The finding ends when all of it can be read.
-//                   Blocks that are still right in the page cache are written back from there.
-//                3. While the damage lasts, the peers are asked for a hash, which makes them read all of their values.
-//                4. When one has answered, the lifecycle closes the member and repairs the store (recovery/store_repair.h).
-//                   If none answers, damaged values are written again from the member's own log (store_from_log.h).
+//                   Long values are written again from member/snap/db (datadir/repair/damaged_values.h).
+//                3. While the damage lasts, that file is verified. If it fails, the peers are asked for a hash, which makes
+//                   them read all of their values.
+//                4. With a sound source, the lifecycle closes the member and replaces the store (recovery/store_repair.h).
+//   damaged file The file is written anew from the store.
 //   damaged log  The log in memory is written to a new segment, and the older ones are set aside.
 //   divergence   The verdict is recorded (datadir/markers.h), the member refuses clients, and step 4 follows.
 //
@@ -45,9 +46,11 @@ class SelfRepair {
     const cluster::Membership& membership;
     const Alarms& alarms;
     const mvcc::Store& keys;
-    storage::LevelDbEngine* store;             // null if the engine has no files
-    std::function<base::Index()> saved_index;  // the log is written up to here
-    std::function<bool()> has_room_for_copy;   // of the store
+    storage::LevelDbEngine* store;                // null if the engine has no files
+    std::function<base::Index()> saved_index;     // the log is written up to here
+    std::function<base::Index()> snapshot_index;  // of the log's newest snapshot
+    std::function<bool()> has_room_for_copy;      // of the store
+    std::function<bool()> rewrite_database;       // false: that is under way already, or the member keeps no file
     std::function<void(uint32_t file, const base::Status& damage)> rebuild_index;
     std::function<void(base::Index)> take_snapshot;  // once that entry is durable
     std::function<void(std::function<void()> done)> restart_wal;
@@ -87,13 +90,13 @@ class SelfRepair {
   void on_sound();
   void on_scrubbed(const ScrubOutcome& outcome);
   void replace_snap_file(const ScrubOutcome& outcome);
-  bool wants_donor() const;
-  void ask_for_hash(const cluster::Member& peer);
-  bool wants_write_back() const;
-  void write_back();
-  bool wants_own_log(base::Instant now) const;
+  bool wants_values() const;
   void rewrite_values();
-  void restart();
+  bool wants_source() const;
+  void check_database(const std::shared_ptr<DatabaseCheck>& check, base::Instant began);
+  void ask_for_hash(const cluster::Member& peer);
+  void on_source_checked(base::NodeId id, base::Instant began, bool is_sound);
+  void restart(bool needs_peer);
 
   const Parts parts_;
   const cluster::Config& config_ = parts_.config;
@@ -112,12 +115,11 @@ class SelfRepair {
   std::string store_damage_;                    // guarded by mutex_
   std::optional<base::Instant> failing_since_;  // of the check
   bool is_confirmed_ = false;
-  base::Instant confirmed_at_{};
   DamagedValue damaged_value_, logged_value_;
-  std::string tried_damage_;                                 // the last one for which the cache or the own log was tried
+  std::string tried_damage_;                                 // the last one for which values were written again
   base::Instant check_log_again_at_ = base::Instant::max();  // after an I/O error
   bool is_rewriting_ = false;
-  std::map<base::NodeId, base::Instant> next_hash_at_;
+  std::map<base::NodeId, base::Instant> next_check_at_;  // of each source, with this member for its file; max(): under way
 
   datadir::Verdict divergence_{environment_.files, environment_.loop, config_.paths().diverged()};
   std::optional<base::Index> snap_damaged_at_;  // the log's newest snapshot when a .snap file was last found damaged

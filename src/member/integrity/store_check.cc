@@ -40,7 +40,7 @@ void StoreCheck::step() {
 void StoreCheck::finish_step(const base::Status& read) {
   failures_ = read.ok() ? 0 : failures_ + 1;
   if (read.ok()) return step();
-  has_met_stale_block_ = has_met_stale_block_ || pass_->damaged_value().is_cached;
+  has_met_stale_block_ = has_met_stale_block_ || pass_->reads_device();
   // Rows are read through the engine. Its files change while they are read, which can look like damage.
   const bool is_confirmed = pass_->reads_rows() || failures_ >= kScrubConfirmations;
   if (is_confirmed && storage::is_unreadable(read)) parts_.on_damaged(read, pass_->damaged_value());

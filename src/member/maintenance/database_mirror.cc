@@ -79,6 +79,12 @@ void DatabaseMirror::on_installed() {
          [this, index = parts_.commits.durable_index()] { published_ = index; });
 }
 
+bool DatabaseMirror::on_damaged() {
+  if (!state_.has_file || std::exchange(is_rotted_, true)) return false;
+  schedule();
+  return true;
+}
+
 void DatabaseMirror::on_released() {
   check_at_ = now();
   schedule();

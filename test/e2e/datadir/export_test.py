@@ -12,7 +12,7 @@ from harness.database_file import database_of, wait_for_bytes
 from harness.etcdutl import utl
 from harness.lineages import restore
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, doctor, drop_from_log, next_start,
+from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, doctor, next_start,
                                   put, rot_database, segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
 
 # Incompressible, and enough for several blocks of a table.
@@ -50,14 +50,12 @@ class Export(unittest.TestCase):
             wait_until_repaired(member.launch())
             self.assertEqual(contents(member), OLD_DATA)
 
-    def test_it_repairs_a_value_whose_put_has_left_the_log(self):
+    def test_it_repairs_a_value(self):
         with Member() as member:
             data = {b"key-%d" % number: random.Random(number).randbytes(3000) for number in range(10)}
             for key, value in (data | OLD_DATA).items():
                 self.assertTrue(put(member, key, value))
-            drop_from_log(member, data[b"key-9"])
-            member.flags.remove(NO_EXPORT)
-            member.restart().stop()
+            member.stop()
             damage_value(member, data[b"key-5"])
             rot_database(member, data[b"key-1"])  # Another of its rows does not matter.
             self.assertIn("nothing is lost", next_start(member))

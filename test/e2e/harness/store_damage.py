@@ -148,7 +148,7 @@ def damage_end_of_log(member):
 
 def drop_from_log(member, value):
     """Restarts the member with a log that begins after the put of `value`, as if the rest had been purged. It then keeps no
-    export either, which would have the value too."""
+    export either."""
     stop(member)
     member.flags = [*member.flags, NO_EXPORT]
     overwrite(wal_of(member), value, "*.wal")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A member with a damaged store repairs it among Go members, by each of the three ways that they allow."""
+"""A member with a damaged store repairs it among Go members, from its own database file, or in the two ways that they allow."""
 
 import json
 import os
@@ -11,12 +11,13 @@ from harness import Cluster
 from harness.store_damage import DAMAGES, REPAIRED, SMALL_LOG, contents, fill, stop, wait_for_line, wait_until_repaired
 
 GO = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference")) / "etcd"
+FILE = "member/snap/db"
 ROOT = "--user=root:secret"
 
 
 class AmongGoMembers(unittest.TestCase):
-    def repair(self, cluster, member, data, *login):
-        stop(member)
+    def repair(self, cluster, member, data, *login, keeps_file=False):
+        member.stop() if keeps_file else stop(member)
         DAMAGES["no CURRENT"](member)
         cluster.members[0].ctl(*login, "put", "meanwhile", "written")
         member.launch()
@@ -34,14 +35,14 @@ class AmongGoMembers(unittest.TestCase):
         with Cluster(*SMALL_LOG, programs=[GO, GO, None]) as cluster:
             self.assertIn(self.repair(cluster, cluster.members[2], fill(cluster)), ("member m0", "member m1"))
 
-    def test_two_of_three_use_their_logs_because_nobody_vouches_for_the_third(self):
+    def test_two_of_three_use_their_files_because_nobody_vouches_for_the_third(self):
         with Cluster(*SMALL_LOG, programs=[GO, None, None]) as cluster:
             fill(cluster)
             for member in cluster.members[1:]:
-                member.kill()
+                member.stop()
                 DAMAGES["no CURRENT"](member)
             cluster.start()
-            self.assertIn("its own log", [wait_until_repaired(member)["source"] for member in cluster.members[1:]])
+            self.assertEqual([wait_until_repaired(member)["source"] for member in cluster.members[1:]], [FILE] * 2)
             cluster.put("after", "the repair")
             cluster.wait_for_equal_hashes()
 
@@ -56,9 +57,12 @@ class AmongGoMembers(unittest.TestCase):
                 database.write_bytes(database.read_bytes().replace(b"a sound value", b"a wrong value"))
                 rotten.start()
                 sound.stop()
-                stop(member)
+                member.stop()
                 DAMAGES["no CURRENT"](member)
-                self.assertEqual(json.loads(wait_for_line(member.launch(), REPAIRED))["source"], "its own log")
+                (member.data_dir / FILE).rename(member.root / "db")
+                wait_for_line(member.launch(), "no other voter has its hash")
+                (member.root / "db").rename(member.data_dir / FILE)
+                self.assertEqual(json.loads(wait_for_line(member, REPAIRED))["source"], FILE)
                 wait_for_line(member, harness.READY)
                 sound.start()
                 values = [contents(one)[b"key"] for one in cluster.members]
@@ -67,13 +71,13 @@ class AmongGoMembers(unittest.TestCase):
                 to_replace = {one["where"] for one in report["findings"] if "replace the member" in one["advice"]}
                 self.assertLessEqual(to_replace, {"m0"})
 
-    def test_with_authentication_from_its_own_log(self):
+    def test_with_authentication_from_its_own_file(self):
         with Cluster(*SMALL_LOG, "--bcrypt-cost=4", programs=[GO, GO, None]) as cluster:
             data = fill(cluster)
             self.enable_auth(cluster)
-            self.assertEqual(self.repair(cluster, cluster.members[2], data, ROOT), "its own log")
+            self.assertEqual(self.repair(cluster, cluster.members[2], data, ROOT, keeps_file=True), FILE)
 
-    def test_with_authentication_and_a_gap_in_its_log_from_the_leader(self):
+    def test_with_authentication_and_without_its_file_from_the_leader(self):
         with Cluster(*SMALL_LOG, "--bcrypt-cost=4", programs=[GO, GO, None]) as cluster:
             member = cluster.members[2]
             stop(member)

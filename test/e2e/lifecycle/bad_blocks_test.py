@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A bad block costs nothing if the member has another copy: its store makes up for its log, and its log for its store."""
+"""A bad block costs nothing if the member has another copy: its store for its log, its database file for its store."""
 
 import json
 import shutil
@@ -11,6 +11,7 @@ import harness
 from harness import Cluster, Member, faulty_disk, wait_until
 from harness.etcdutl import utl
 from harness.store_damage import (
+    DAMAGES,
     REPAIRED,
     SMALL_LOG,
     contents,
@@ -29,6 +30,7 @@ from harness.store_damage import (
     store_of,
     wait_for_line,
     wait_until_idle,
+    wait_until_repaired,
     wal_of,
     zero_block,
 )
@@ -168,18 +170,64 @@ class OneMember(unittest.TestCase):
         member.start()
         self.check_goes_on()
 
-    def test_the_log_restores_a_long_value_without_a_restart(self):
+    def test_the_database_file_restores_long_values_without_a_restart(self):
         member = self.start()
-        drop_from_log(member, self.data[b"key0"])
-        stop(member)
+        member.stop()
         member.start()
         wait_until_idle(member)
         path = damage_value(member, self.data[b"key15"])
         zero_block(path, path.read_bytes().index(self.data[b"key20"]))
         self.assertEqual(wait_until("all data", lambda: contents(member)), self.data)
-        self.assertEqual(json.loads(wait_for_line(member, REPAIRED))["source"], "its own log")
+        self.assertEqual(json.loads(wait_for_line(member, REPAIRED))["source"], "member/snap/db")
         self.assertNotIn("restarting for a repair", member.log.text())
         wait_until("the end of the finding", lambda: ("damaged", member.name) not in doctor(member))
+        self.check_goes_on()
+
+    def test_the_database_file_and_the_log_replace_the_store_after_a_kill(self):
+        for kind in ("no CURRENT", "short manifest", "no value files"):
+            with self.subTest(kind):
+                member = self.start(*SMALL_LOG)
+                member.stop()
+                member.flags.append("--backend-batch-interval=10m")
+                member.start()
+                self.data[b"only in the log"] = b"value"
+                self.assertTrue(put(member, b"only in the log", b"value"))
+                member.kill()
+                self.assertNotIn(b"only in the log", (member.data_dir / "member/snap/db").read_bytes())
+                DAMAGES[kind](member)
+                self.assertIn("from member/snap/db and the log", next_start(member))
+                member.start()
+                self.assertEqual((repairs_of(member), set_aside(member)), (["member/snap/db"], ["store.set-aside-1"]))
+                self.check_goes_on()
+
+    def test_a_database_file_from_before_the_first_commit(self):
+        member = self.start("--backend-batch-interval=10m")
+        member.kill()
+        DAMAGES["short manifest"](member)
+        member.start()
+        self.assertEqual(repairs_of(member), ["member/snap/db"])
+        self.check_goes_on()
+
+    def test_a_running_member_closes_for_its_database_file(self):
+        member = self.start("--scrub-interval=1s")
+        member.stop()
+        member.start()
+        for path in store_of(member).glob("*.values"):
+            path.unlink()
+        self.assertEqual(wait_until_repaired(member)["source"], "member/snap/db")
+        self.check_goes_on()
+
+    def test_the_scrub_replaces_a_damaged_database_file(self):
+        member = self.start("--scrub-interval=1s")
+        member.stop()
+        member.start()
+        rot_database(member, self.data[b"key5"])
+        wait_for_line(member, "replacing the damaged database file")
+        copy = member.root / "copy"
+        wait_until("a sound file",
+                   lambda: utl("snapshot", "status", shutil.copy(member.data_dir / "member/snap/db", copy)).returncode == 0)
+        wait_until("its record", (member.data_dir / "member/repairs.json").exists)
+        self.assertEqual(repairs_of(member), ["its own store"])
         self.check_goes_on()
 
     def test_a_lost_store_is_not_rebuilt_even_from_a_whole_log(self):

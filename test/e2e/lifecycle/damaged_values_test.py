@@ -12,11 +12,11 @@ import harness
 from harness import Cluster, faulty_disk, wait_until
 from harness.sidecar import put_sidecars_before
 from harness.store_damage import (
+    NO_EXPORT,
     REPAIRED,
     contents,
     damage_value,
     doctor,
-    drop_from_log,
     drop_from_page_cache,
     fill,
     put,
@@ -52,11 +52,10 @@ def compact(member):
 
 
 def restart_with_damage(cluster, values):
-    """`values`: by member. No member has seen its damage, or has the value in memory or in its log. Returns the last damaged
-    file."""
-    for member, value in values.items():
-        if "--self-repair=false" not in member.flags:
-            drop_from_log(member, value)
+    """`values`: by member. No member has seen its damage, or has the value in memory or in a database file. Returns the last
+    damaged file."""
+    for member in values:
+        member.flags = [*member.flags, NO_EXPORT]
     for member in cluster.members:
         stop(member)
     cluster.start()

@@ -68,25 +68,24 @@ class Repairs(unittest.TestCase):
         member.start()
         self.check_repaired(member, "its own store")
 
-    def test_recent_writes_and_values_from_the_log(self):
+    def test_recent_writes_from_the_log_and_a_store_from_the_database_file(self):
         member = self.alone()
         recent = max(store_of(member).glob("*.recent"))
         flip_bit(recent, recent.stat().st_size // 100)
         member.start()
         self.check_repaired(member, "its own log")
-        stop(member)
-        for path in store_of(member).glob("*.values"):
-            flip_bit(path, 20_000)
-        flip_bit(max(store_of(member).glob("*.recent")), 20)
+        wait_until("a database file", (member.data_dir / "member/snap/db").exists, 60)
+        member.stop()
+        (store_of(member) / "CURRENT").unlink()
         member.start()
-        self.check_repaired(member, "its own log")
+        self.check_repaired(member, "member/snap/db")
 
     def test_a_value_and_the_log_of_a_running_member(self):
         (member,) = self.start(1, "--scrub-interval=1s").members
         self.fill(member, 16)  # It writes the log that it has in memory, which is full with these.
         wait_until("the values in their file", lambda: store_bytes(member) > 16_000_000)
         flip_bit(max(store_of(member).glob("*.values")), 20_000)
-        self.assertIsNone(member.hash())
+        member.hash()  # It meets the damage, unless the scrub has been faster.
         wait_for_line(member, REPAIRED)
         flip_bit(segment_of(member), 20_000)
         wait_for_line(member, '"repaired the log"')

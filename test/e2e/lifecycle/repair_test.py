@@ -14,15 +14,16 @@ from datetime import datetime, timedelta
 import harness
 from harness import STEADY_3S, Cluster, Member, certificates, wait_until
 from harness.member_proof import StandIn
+from harness.sidecar import put_sidecars_before
 from harness.store_damage import (
     DAMAGES,
+    NO_EXPORT,
     REPAIRED,
     SMALL_LOG,
     WAITING,
     contents,
     damage_value,
     doctor,
-    drop_from_log,
     fill,
     metric,
     overwrite,
@@ -79,7 +80,7 @@ class Repair(unittest.TestCase):
             self.check_data(cluster, data)
 
     def test_a_leader_that_reads_a_damaged_value(self):
-        with Cluster() as cluster:
+        with Cluster(NO_EXPORT) as cluster:
             data = fill(cluster)
             leader = cluster.leader()
             path = damage_value(leader, data[b"key5"])
@@ -121,6 +122,20 @@ class Repair(unittest.TestCase):
             (store_of(other) / "CURRENT").unlink()
             self.assertEqual(other.launch().wait(), 1)
             self.assertNotIn("starting the repair", other.log.text())
+
+    def test_a_member_that_cannot_be_dialed_uses_its_database_file(self):
+        cluster = Cluster(*SMALL_LOG)
+        sidecars = put_sidecars_before(cluster, self.addCleanup)
+        with cluster:
+            data = fill(cluster)
+            member = cluster.followers()[0]
+            member.stop()
+            DAMAGES["no CURRENT"](member)
+            sidecars[member].answer(503)
+            self.assertEqual(json.loads(wait_for_line(member.launch(), REPAIRED))["source"], "member/snap/db")
+            self.assertNotIn("fetching a snapshot", member.log.text())
+            sidecars[member].heal()
+            self.check_data(cluster, data)
 
     def test_a_diverged_member(self):
         with Cluster() as cluster:
@@ -192,8 +207,6 @@ class Repair(unittest.TestCase):
     def test_what_is_not_repaired(self):
         with Member() as lone:
             lone.ctl("put", "key", "value")
-            lone.ctl("put", "key", "later")
-            drop_from_log(lone, b"value")
             stop(lone)
             DAMAGES["no CURRENT"](lone)
             self.assertEqual(lone.launch().wait(), 1)

@@ -13,7 +13,6 @@ from harness.store_damage import (
     SMALL_LOG,
     contents,
     damage_value,
-    drop_from_log,
     fill,
     flip_bit,
     next_start,
@@ -151,14 +150,15 @@ class ShortLog(unittest.TestCase):
         self.assertEqual(contents(member.start()), {**self.data, b"forged": forged})
 
 
-class PurgedLog(unittest.TestCase):
-    """A single member whose log has the put of key20, but not that of key0."""
+class LongValues(unittest.TestCase):
+    """A single member. stop() takes its database file away."""
 
     def setUp(self):
         cluster = self.enterContext(Cluster(*SMALL_LOG, size=1))
         (self.member,) = cluster.members
         self.data = fill(cluster)
-        drop_from_log(self.member, self.data[b"key0"])
+        self.member.stop()
+        self.member.start()
 
     def check_has_all(self):
         self.assertEqual(wait_until("all data", lambda: contents(self.member)), self.data)
@@ -171,14 +171,13 @@ class PurgedLog(unittest.TestCase):
         zero_block(path, path.read_bytes().index(self.data[b"key20"]) - 30)
 
     def test_a_bad_block_at_the_end_of_a_value_file(self):
-        stop(self.member)
+        self.member.stop()
         self.zero_last_values()
-        self.assertIn("from its own log", next_start(self.member))
+        self.assertIn("from member/snap/db", next_start(self.member))
         self.member.start()
         self.check_has_all()
 
-    def test_the_same_without_the_puts_costs_only_those_values(self):
-        drop_from_log(self.member, self.data[b"key20"])
+    def test_the_same_without_the_file_costs_only_those_values(self):
         stop(self.member)
         self.zero_last_values()
         self.assertNotIn("another member", next_start(self.member))
@@ -196,15 +195,15 @@ class PurgedLog(unittest.TestCase):
         for number in range(30):
             self.data[b"recent%d" % number] = b"[recent %d]" % number
             self.assertTrue(put(self.member, b"recent%d" % number, b"[recent %d]" % number))
-        stop(self.member)
+        self.member.stop()
         flip_bit(newest(self.member, "*.recent"), 20)
         self.zero_last_values()
         self.member.start()
-        self.assertEqual(repairs_of(self.member), ["its own log"])
+        self.assertEqual(repairs_of(self.member), ["member/snap/db"])
         self.check_has_all()
 
     def test_a_kill_just_after_a_compare_of_a_damaged_value(self):
-        stop(self.member)
+        self.member.stop()
         self.member.flags.append(FEW_COMMITS)
         self.member.start()
         request = {"compare": [{"key": text(b"key20"), "target": "VALUE", "value": text(self.data[b"key20"])}],
@@ -213,7 +212,7 @@ class PurgedLog(unittest.TestCase):
         self.data[b"compared"] = b"equal"
         self.member.kill()
         damage_value(self.member, self.data[b"key20"])
-        self.assertIn("from its own log", next_start(self.member))
+        self.assertIn("from member/snap/db", next_start(self.member))
         self.member.start()
         self.check_has_all()
 

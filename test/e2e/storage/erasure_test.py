@@ -177,7 +177,7 @@ class OneMember(ErasureCase):
 
     @harness.only_ours("Copies of the store")
     def test_a_value_file_that_is_repaired_after_the_defragmentation_has_passed_it(self):
-        with Member("--db-file-interval=0") as member:
+        with Member() as member:
             live = os.urandom(3000)
             self.assertTrue(put(member, b"live", live))
             secrets = plant(member)

@@ -5,7 +5,7 @@ import subprocess
 import unittest
 
 import harness
-from harness.store_damage import damage_value, drop_from_log, drop_from_page_cache, wait_until_idle
+from harness.store_damage import NO_EXPORT, damage_value, drop_from_page_cache, wait_until_idle
 
 KEYS, VALUE_BYTES, PUTS = 40, 100_000, 800
 IN_USE_BYTES = KEYS * VALUE_BYTES
@@ -42,8 +42,7 @@ class LongValues(unittest.TestCase):
         value = "v" * VALUE_BYTES
         self.member.ctl("put", "key", stdin=value)
         self.assertTrue(self.member.ctl("get", "key").stdout == f"key\n{value}\n")
-        self.member.ctl("del", "nothing")
-        drop_from_log(self.member, value.encode()[:2000])  # It would restore the value.
+        self.member.flags.append(NO_EXPORT)  # That file would restore the value.
         self.member.stop()  # A new value is also in a cache.
         wait_until_idle(self.member.start())  # It reads all values half a second after its start.
         path = damage_value(self.member, value.encode())

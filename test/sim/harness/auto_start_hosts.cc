@@ -197,7 +197,7 @@ void Host::consult(const lifecycle::action::Consult& consult, const datadir::Sur
     if (site_.has_backup_) parts.read_backup = [this](auto listed) { site_.read_backup(*this, std::move(listed)); };
     process_->starter = std::make_unique<recovery::Starter>(config_, std::move(parts));
   }
-  const Status opened = starter().open(survey);
+  const Status opened = starter().open(survey, consult.draws_cluster_id);
   wait_for_leveldb();
   opened.ok() ? starter().ask(finish) : finish(opened);
 }
@@ -208,11 +208,11 @@ void Host::record_divergence(const lifecycle::action::RecordDivergence& record, 
       io::write_file_durably(*volume_.disk, cluster::Paths{config_.member_dir()}.diverged(), record.cause)));
 }
 
-void Host::run(const lifecycle::action::Run& run, datadir::SurveyedFiles files, const Done& done) {
+void Host::run(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& failed, const Done& done) {
   done_ = done;
-  const lifecycle::Event opened = open(std::move(files));
+  const lifecycle::Event opened = open(opening, std::move(files));
   wait_for_leveldb();
-  std::holds_alternative<event::Done>(opened) ? serve(run.failed_repairs) : done(opened);
+  std::holds_alternative<event::Done>(opened) ? serve(failed) : done(opened);
 }
 
 // A failure is expected only of a forced start, or with a damaged log, when the member knows no peer to rejoin.
@@ -222,8 +222,9 @@ void Host::on_failed(const Status& error) {
   kill();
 }
 
-lifecycle::Event Host::open(datadir::SurveyedFiles files) {
-  Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, discovery::PeerGetter(), std::move(files));
+lifecycle::Event Host::open(datadir::Opening opening, datadir::SurveyedFiles files) {
+  Result<datadir::DataDir> data =
+      datadir::open_data_dir(config_, *volume_.disk, discovery::PeerGetter(), opening, std::move(files));
   if (!data.ok()) return event::OpenFailed{data.status()};
   site_.check_start(*this, *data);
   if (config_.force_new_cluster) volume_.incarnation = ++site_.incarnation_;
@@ -330,6 +331,12 @@ void Host::delete_log() {
   for (const std::string& name : names_in(*volume_.disk, dir)) VERIFY(volume_.disk->unlink(io::join(dir, name)).ok());
   VERIFY(volume_.disk->sync_dir(dir).ok());
   volume_.log_is_lost = true;
+}
+
+void Host::delete_data_dir() {
+  if (config_.wal_dir.empty()) return (void)replace_volume();
+  cut_power();
+  VERIFY(io::remove_tree(*volume_.disk, config_.data_dir).ok() && volume_.disk->sync_dir(io::parent(config_.data_dir)).ok());
 }
 
 void Host::corrupt_log() {

@@ -49,6 +49,8 @@ class Host final : private lifecycle::Shell {
   // These cut the power first.
   Volume replace_volume(Volume volume = {});
   void delete_log();
+  // A log with a folder of its own stays.
+  void delete_data_dir();
   void corrupt_log();
   Volume copy_volume();
   // What an operator does. Each starts the member, and tells the site that writes may be lost by choice.
@@ -104,11 +106,12 @@ class Host final : private lifecycle::Shell {
   void consult(const lifecycle::action::Consult& consult, const datadir::Survey& survey, const Done& done) override;
   void record_divergence(const lifecycle::action::RecordDivergence& record, const Done& done) override;
   void replace_store(const lifecycle::action::ReplaceStore& replace, const Done& done) override;
-  void run(const lifecycle::action::Run& run, datadir::SurveyedFiles files, const Done& done) override;
+  void run(datadir::Opening opening, datadir::SurveyedFiles files, const datadir::FailedRepairs& failed,
+           const Done& done) override;
   void await_deletion(const lifecycle::action::AwaitDeletion& /*await*/, const Done& /*done*/) override { kill(); }
   void halt(const lifecycle::action::Halt& /*halt*/, const Done& /*done*/) override { kill(); }
   void finish_step(lifecycle::Event result);
-  lifecycle::Event open(datadir::SurveyedFiles files);
+  lifecycle::Event open(datadir::Opening opening, datadir::SurveyedFiles files);
   void serve(const datadir::FailedRepairs& failed);
   void close(const lifecycle::Event& result);
   recovery::RepairResult fetch(const recovery::SnapshotRequest& request);

@@ -53,7 +53,7 @@ void Nemesis::damage_and_repair(Machine& machine) {
   const uint64_t repairs = datadir::load_past_repairs(machine.disk(), dir).total;
   const std::string what = rng.one_in(2) ? damage_store(machine.disk(), dir, rng) : damage_block(machine.disk(), dir, rng);
   // Without a repair, zeros may have passed for a torn write, which loses that write.
-  if (!repair_if_damaged(cluster_, machine, /*has_waited=*/true).ok() ||
+  if (!repair_if_damaged(cluster_, machine).ok() ||
       datadir::load_past_repairs(machine.disk(), dir).total == repairs) {
     return machine.replace_disk(std::move(intact));
   }

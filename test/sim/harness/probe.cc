@@ -31,6 +31,7 @@ constexpr const char* kExpected[] = {
     "a damaged member refused to start",
     "a damaged member stopped itself",
     "a store was repaired from a peer",
+    "a store was repaired from its database file",
     "power was cut behind a vote",
     "an old entry was acknowledged to a new leader",
     "power was cut in an installation",

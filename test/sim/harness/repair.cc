@@ -5,6 +5,7 @@
 
 #include "datadir/data_dir.h"
 #include "datadir/markers.h"
+#include "datadir/member_database.h"
 #include "datadir/repair/past_repairs.h"
 #include "datadir/repair/store_finding.h"
 #include "io/tree.h"
@@ -52,10 +53,9 @@ base::Status repair_once(Cluster& cluster, Machine& machine, const recovery::Rep
       recovery::repair_store(config, disk, machine.loop().clock(), plan, fetch, /*attempt=*/1);
   if (!repaired.ok()) return repaired.error;
   if (disk.lost_power()) return {base::Code::kUnavailable, "the power has failed"};
-  const bool is_from_own_log =
-      datadir::load_past_repairs(disk, config.member_dir()).recent.back().source == datadir::kOwnLogSource;
-  probe(is_from_own_log ? "a store was repaired from its own log" : "a store was repaired from a peer");
-  const bool is_in_place = is_from_own_log && disk.stat(config.member_dir() + "/store").ok();
+  const bool is_in_place = plan.source == recovery::RepairSource::kRecentWrites;
+  if (plan.source == recovery::RepairSource::kPeers) probe("a store was repaired from a peer");
+  if (plan.source == recovery::RepairSource::kDatabaseFile) probe("a store was repaired from its database file");
   if (!is_in_place && !has_copy(disk, config.member_dir(), before)) {
     cluster.fail("member " + std::to_string(machine.number()) + " deleted its damaged store instead of setting it aside");
   }
@@ -85,7 +85,12 @@ void lose_current_file(io::Disk& disk, const std::string& member_dir) {
   VERIFY(disk.sync_dir(store).ok());
 }
 
+void lose_database_file(io::Disk& disk, const std::string& member_dir) {
+  (void)datadir::MemberDatabase(disk, member_dir).remove();
+}
+
 std::string damage_store(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng) {
+  if (rng.one_in(2)) lose_database_file(disk, member_dir);
   const std::string store = member_dir + "/store";
   std::vector<std::string> files = list_files(disk, store);
   std::erase_if(files, [](const std::string& path) {
@@ -129,24 +134,22 @@ std::string damage_block(io::MemDisk& disk, const std::string& member_dir, base:
   return path + (flips ? " has a flipped bit at " : " has a zeroed sector at ") + std::to_string(at);
 }
 
-base::Status repair_if_damaged(Cluster& cluster, Machine& machine, bool has_waited) {
+base::Status repair_if_damaged(Cluster& cluster, Machine& machine) {
   const discovery::PeerGetter silent = [](const net::Url&, const std::string&, base::Duration) {
     return base::Status(base::Code::kUnavailable, "connection refused");
   };
-  const auto open = [&](const cluster::Config& config, datadir::SurveyedFiles files) {
-    return datadir::open_data_dir(config, machine.disk(), silent, std::move(files)).status();
+  const auto open = [&](const cluster::Config& config, datadir::Opening opening, datadir::SurveyedFiles files) {
+    return datadir::open_data_dir(config, machine.disk(), silent, opening, std::move(files)).status();
   };
-  const auto repair = [&](recovery::RepairPlan plan) {
-    plan.may_use_own_log = plan.may_use_own_log || has_waited;
-    return repair_once(cluster, machine, plan);
-  };
+  const auto repair = [&](const recovery::RepairPlan& plan) { return repair_once(cluster, machine, plan); };
   return StartShell::start(machine.config(), machine.disk(), {open, repair});
 }
 
-base::Status start_with_repairs(Cluster& cluster, Machine& machine) {
-  const auto open = [&](const cluster::Config& config, datadir::SurveyedFiles files) {
+base::Status start_with_repairs(Cluster& cluster, Machine& machine, std::string damage) {
+  const auto open = [&](const cluster::Config& config, datadir::Opening opening, datadir::SurveyedFiles files) {
+    if (!damage.empty()) return base::Status(base::Code::kDataLoss, std::exchange(damage, {}));
     return machine.start([&](const discovery::PeerGetter& ask) {
-      return datadir::open_data_dir(config, machine.disk(), ask, std::move(files));
+      return datadir::open_data_dir(config, machine.disk(), ask, opening, std::move(files));
     });
   };
   const auto repair = [&](const recovery::RepairPlan& plan) { return repair_once(cluster, machine, plan); };

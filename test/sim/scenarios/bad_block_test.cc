@@ -117,9 +117,12 @@ TEST_CASE("bad block: a log that may have lost an entry or a vote is not repaire
   CHECK(BadBlocks::repairs_of(machine) == 0);
 }
 
-TEST_CASE("bad block: members that no peer can repair serve on, also if their logs are whole") {
+TEST_CASE("bad block: members without a database file that no peer can repair serve on, also if their logs are whole") {
   for (const size_t members : {1, 3}) {
     BadBlocks group(members);
+    group.kill_all();
+    for (const auto& machine : group.cluster.machines()) machine->next_config().set_explicitly.insert("db-file-interval");
+    group.bring_back();
     for (const auto& from : group.cluster.machines()) {
       for (const auto& to : group.cluster.machines()) group.cluster.network().cut(from->id(), to->id());
     }

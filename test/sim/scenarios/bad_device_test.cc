@@ -2,8 +2,9 @@
 #include <doctest/doctest.h>
 
 #include "datadir/data_dir.h"
+#include "datadir/repair/damaged_values.h"
 #include "datadir/repair/past_repairs.h"
-#include "datadir/repair/store_from_log.h"
+#include "datadir/repair/recent_writes.h"
 #include "io/page_cache.h"
 #include "member/integrity/self_repair.h"
 #include "member/maintenance/index_keeper.h"
@@ -161,7 +162,7 @@ TEST_CASE("bad device: recent writes are taken back only from the unreadable blo
   const std::string path = Devices::file_with(machine, ".recent");
   const uint64_t bytes = machine.disk().stat(path)->size_bytes;
   Devices::make_unreadable(machine, path, bytes - 1);
-  CHECK(datadir::repair_store_in_place(machine.config(), machine.disk())->applied >= before);
+  CHECK(datadir::take_back_recent_writes(machine.config(), machine.disk())->applied >= before);
   CHECK(machine.disk().stat(Devices::file_with(machine, "recent.set-aside-1"))->size_bytes == bytes);
   REQUIRE(start_with_repairs(group.cluster, machine).ok());
   group.check_all_survive_a_power_cut();
@@ -182,7 +183,8 @@ TEST_CASE("bad device: a write that fails during a start costs no store") {
   CHECK(refusals > 0);
 }
 
-TEST_CASE("bad device: all members write an unreadable value again from their logs, but only once the error has lasted") {
+TEST_CASE(
+    "bad device: all members write an unreadable value again from their database files, but only once the error has lasted") {
   for (const size_t members : {1, 3}) {
     for (const bool lasts : {false, true}) {
       Devices group(members);
@@ -200,21 +202,24 @@ TEST_CASE("bad device: all members write an unreadable value again from their lo
   }
 }
 
-TEST_CASE("bad device: the scrub finds what the cache hides, and all members repair it at once without closing") {
+TEST_CASE("bad device: the scrub finds what the cache hides, and all members repair it at once") {
   for (const BlockFault fault : {BlockFault::kWrongByte, BlockFault::kUnreadable}) {
-    for (const char* kind : {".ldb", ".recent", ".values", "MANIFEST", "CURRENT", "/index-", ".wal", ".snap"}) {
+    for (const char* kind : {".ldb", ".recent", ".values", "MANIFEST", "CURRENT", "/index-", ".wal", ".snap", "snap/db"}) {
       const size_t members = kind == std::string_view(".ldb") ? 3 : sized(1, 3);
       INFO(std::string(kind), fault == BlockFault::kWrongByte ? " has a wrong byte" : " is unreadable");
       Devices group(members);
-      bool closes = false;
+      std::set<Machine*> closed;
       std::vector<std::string> paths;
       for (const auto& machine : group.cluster.machines()) {
-        group.at(*machine,
-                 [&](member::Node& node) { node.components().repair.set_restart([&](const auto&) { closes = true; }); });
+        const auto close = [&closed, one = machine.get()](const auto&) { closed.insert(one); };
+        group.at(*machine, [&](member::Node& node) { node.components().repair.set_restart(close); });
         machine->disk().spoil_block_for_test(paths.emplace_back(Devices::file_with(*machine, kind)), 10, fault);
       }
       group.cluster.world().run_for(35s);
-      CHECK_FALSE(closes);
+      const bool is_in_store = paths.front().find("/store/") != std::string::npos;
+      REQUIRE(closed.size() == (is_in_store ? members : 0));
+      for (Machine* machine : closed) machine->kill();
+      for (Machine* machine : closed) REQUIRE(start_with_repairs(group.cluster, *machine, "a hidden bad block").ok());
       for (const auto& machine : group.cluster.machines()) {
         CHECK(Devices::repairs_of(*machine).total == 1);
         CHECK(Devices::self_repair(*machine).store_damage() + Devices::self_repair(*machine).log_damage() == "");
@@ -225,13 +230,14 @@ TEST_CASE("bad device: the scrub finds what the cache hides, and all members rep
   }
 }
 
-TEST_CASE("bad device: the cache is not written back for an error that passes, or without self-repair") {
+TEST_CASE("bad device: a hidden bad block leads to no repair if its error passes, or without self-repair") {
   for (const bool passes : {true, false}) {
     Devices group(1);
     Machine& machine = group.victim();
     machine.kill();
     machine.next_config().self_repair = passes;
     group.bring_back();
+    group.at(machine, [](member::Node& node) { node.components().repair.set_restart([](const auto&) { FAIL("it closes"); }); });
     const std::string table = Devices::file_with(machine, ".ldb");
     machine.disk().spoil_block_for_test(table, 10, passes ? BlockFault::kUnreadable : BlockFault::kWrongByte);
     group.cluster.world().run_for(12s);
@@ -246,17 +252,6 @@ TEST_CASE("bad device: the cache is not written back for an error that passes, o
     CHECK(Devices::self_repair(machine).store_damage().empty() == passes);
     CHECK(Devices::repairs_of(machine).total == 0);
   }
-}
-
-TEST_CASE("bad device: a wrong byte in the cache is not written over the right one") {
-  Devices group(1);
-  Machine& machine = group.victim();
-  const std::string table = Devices::file_with(machine, ".ldb");
-  machine.disk().damage_for_test(table, 10, 1);
-  machine.disk().spoil_block_for_test(table, 10, BlockFault::kWrongByte);  // flips it back, on the device
-  group.cluster.world().run_for(20s);
-  CHECK(Devices::self_repair(machine).is_damage_confirmed());
-  group.check_all_survive_a_power_cut();
 }
 
 }  // namespace

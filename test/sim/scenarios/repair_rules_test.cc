@@ -1,10 +1,11 @@
-// Repairs of a store from a peer, and what leads to them, in virtual time.
+// Repairs of a store from its database file or a peer, and what leads to them, in virtual time.
 #include <doctest/doctest.h>
 
 #include "datadir/markers.h"
 #include "datadir/repair/past_repairs.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
+#include "io/tree.h"
 #include "member/integrity/disk_liveness.h"
 #include "member/integrity/self_repair.h"
 #include "member/leases.h"
@@ -12,6 +13,7 @@
 #include "sim/harness/files.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/three.h"
+#include "storage/bolt/seal.h"
 #include "unit/sized.h"
 
 namespace sim {
@@ -29,9 +31,10 @@ struct RepairGroup : Three {
     }
     cluster.world().run_for(1s);
   }
-  static void lose_current_file(Machine& machine) {
+  static void lose_current_file(Machine& machine, bool keeps_database_file = false) {
     if (machine.up()) machine.kill();
     sim::lose_current_file(machine.disk(), machine.config().member_dir());
+    if (!keeps_database_file) lose_database_file(machine.disk(), machine.config().member_dir());
   }
   void repair_and_start(Machine& machine) {
     REQUIRE(repair_if_damaged(cluster, machine).to_string() == base::Status().to_string());
@@ -53,13 +56,22 @@ std::string file_ending_in(Machine& machine, std::string_view suffix) {
   return *found;
 }
 
+void rot_database_file(Machine& machine, std::string_view needle) {
+  const std::string path = machine.config().paths().database();
+  machine.disk().damage_for_test(path, io::read_file(machine.disk(), path, 1u << 30)->rfind(needle) + needle.size(), 1);
+}
+
 TEST_CASE("repair: a power cut at any step leaves a member that repairs itself and keeps its term and vote") {
   RepairGroup group;
   group.put_keys(8);
   Machine& damaged = group.follower();
   const raft::HardState before = damaged.node().components().driver.raft().hard_state();
-  RepairGroup::lose_current_file(damaged);
-  group.put_keys(2);  // The database is ahead of the log.
+  bool uses_own_file = false;
+  SUBCASE("from a peer") {}
+  SUBCASE("from its database file") { uses_own_file = true; }
+  RepairGroup::lose_current_file(damaged, uses_own_file);
+  const size_t own_keys = group.keys;
+  group.put_keys(2);  // A peer's database is ahead of the log.
   const std::unique_ptr<io::MemDisk> original = damaged.disk().clone();
   bool was_cut = true;
   for (uint64_t step = 0; was_cut; step += sized(5, 1)) {
@@ -76,10 +88,51 @@ TEST_CASE("repair: a power cut at any step leaves a member that repairs itself a
     group.repair_and_start(damaged);
     const raft::HardState after = damaged.node().components().driver.raft().hard_state();
     CHECK((after.term == before.term && after.vote == before.vote));
-    CHECK(damaged.node().components().store.keys() == group.keys);
+    if (!uses_own_file) CHECK(damaged.node().components().store.keys() == group.keys);
+    if (uses_own_file) CHECK(damaged.node().components().store.keys() <= own_keys);
     CHECK(damaged.disk().stat(damaged.config().member_dir() + "/store.set-aside-1").ok());
     if (was_cut) damaged.kill();
   }
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("repair: all members import their database files at once, and apply the entries that only their logs have") {
+  RepairGroup group;
+  group.put_keys(20);
+  group.cluster.world().run_for(6s);
+  group.put_keys(3);
+  for (const auto& machine : group.cluster.machines()) RepairGroup::lose_current_file(*machine, /*keeps_database_file=*/true);
+  for (const auto& machine : group.cluster.machines()) {
+    group.repair_and_start(*machine);
+    CHECK(machine->node().components().repair.past().recent.back().source == datadir::kExportSource);
+  }
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("repair: a database file that does not match its seal is not imported") {
+  RepairGroup group;
+  group.put_keys(8);
+  group.cluster.world().run_for(6s);
+  Machine& damaged = group.follower();
+  RepairGroup::lose_current_file(damaged, /*keeps_database_file=*/true);
+  rot_database_file(damaged, "key8vvv");
+  group.repair_and_start(damaged);
+  CHECK(damaged.node().components().repair.past().recent.back().source.starts_with("member "));
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("repair: a member that has only its log left gets the rest from a peer, and keeps its id") {
+  RepairGroup group;
+  group.put_keys(120);
+  Machine& machine = group.follower();
+  const base::NodeId id = machine.id();
+  machine.kill();
+  const std::string wal_dir = machine.config().effective_wal_dir();
+  REQUIRE(machine.disk().rename(wal_dir, "/log-volume").ok());
+  machine.next_config().wal_dir = "/log-volume";
+  REQUIRE(io::remove_tree(machine.disk(), machine.config().data_dir).ok());
+  group.repair_and_start(machine);
+  CHECK(machine.id() == id);
   group.check_all_have_the_keys();
 }
 
@@ -160,6 +213,7 @@ TEST_CASE("scrub: it finds a damaged value that no client reads, and a damaged l
   Machine& machine = group.follower();
   machine.kill();
   machine.next_config().scrub_interval = 2s;
+  machine.next_config().set_explicitly.insert("db-file-interval");  // Its database file would repair the value.
   group.bring_back();
   group.put_keys(20);
   group.cluster.world().run_for(5s);
@@ -190,27 +244,12 @@ struct ScrubbingGroup : RepairGroup {
     }
     bring_back();
     put_keys(20);
-    drop_values_from_logs();
+    cluster.world().run_for(6s);  // The stores commit.
     for (const auto& machine : cluster.machines()) {
       at(*machine, [this, one = machine.get()](member::Node& node) {
         node.components().repair.set_restart([this, one](const auto&) { closed.insert(one); });
       });
     }
-  }
-  // Otherwise each member would restore its values by itself.
-  void drop_values_from_logs() {
-    etcdserverpb::DeleteRangeRequest nothing;
-    nothing.set_key("a key that marks the end of the puts");
-    REQUIRE(propose(wire::Op::kDeleteRange, nothing).empty());
-    cluster.world().run_for(6s);
-    for (const auto& machine : cluster.machines()) {
-      machine->kill();
-      const std::string path = file_ending_in(*machine, ".wal");
-      machine->disk().damage_for_test(path, io::read_file(machine->disk(), path, 1u << 30)->find(nothing.key()) - 200, 1);
-      REQUIRE(repair_if_damaged(cluster, *machine).ok());
-    }
-    bring_back();
-    cluster.world().run_for(6s);  // The stores commit.
   }
   // A second call undoes the first.
   static void flip_a_bit(Machine& machine) { machine.disk().damage_for_test(file_ending_in(machine, ".values"), 1000, 1); }
@@ -238,7 +277,7 @@ TEST_CASE("repair: damaged members serve on and store nothing, until one of them
   CHECK((group.closed.size() == 2 && !group.closed.contains(&cured)));
 }
 
-TEST_CASE("repair: if all members have a damaged value, a database file ends the wait for a sound peer") {
+TEST_CASE("repair: all members write a damaged value again from their database files, and none closes") {
   ScrubbingGroup group(/*keeps_database_file=*/true);
   const auto repairs = [](Machine& machine) { return machine.node().components().repair.past().total; };
   std::map<Machine*, uint64_t> before;
@@ -247,10 +286,39 @@ TEST_CASE("repair: if all members have a damaged value, a database file ends the
     ScrubbingGroup::flip_a_bit(*machine);
   }
   group.cluster.world().run_for(30s);
-  // A member that finds its damage late takes the store of one that has repaired itself.
-  for (const auto& [machine, count] : before) CHECK(repairs(*machine) == count + (group.closed.contains(machine) ? 0 : 1));
-  CHECK(group.closed.size() <= 1);
+  for (const auto& [machine, count] : before) CHECK(repairs(*machine) == count + 1);
+  CHECK(group.closed.empty());
   group.check_all_have_the_keys();
+}
+
+TEST_CASE("scrub: all members write a damaged database file anew, and none rewrites a sound one that grows") {
+  ScrubbingGroup group(/*keeps_database_file=*/true);
+  for (int i = 0; i < 8; ++i) group.put_keys(2);
+  for (const auto& machine : group.cluster.machines()) {
+    REQUIRE(machine->node().components().repair.past().total == 0);
+    rot_database_file(*machine, "key8vvv");
+    REQUIRE_FALSE(storage::bolt::check_seal(machine->disk(), machine->config().paths().database()).ok());
+  }
+  group.cluster.world().run_for(10s);
+  for (const auto& machine : group.cluster.machines()) {
+    CHECK(storage::bolt::check_seal(machine->disk(), machine->config().paths().database()).ok());
+    CHECK(machine->node().components().repair.past().total == 1);
+  }
+  CHECK(group.closed.empty());
+}
+
+TEST_CASE("repair: if the same value is damaged in the database file, a member closes only for a peer") {
+  ScrubbingGroup group(/*keeps_database_file=*/true);
+  for (const auto& machine : group.cluster.machines()) {
+    rot_database_file(*machine, "key8vvv");
+    ScrubbingGroup::flip_a_bit(*machine);
+  }
+  group.cluster.world().run_for(30s);
+  CHECK(group.closed.empty());
+  Machine& cured = group.follower();
+  ScrubbingGroup::flip_a_bit(cured);
+  group.cluster.world().run_for(15s);
+  CHECK((group.closed.size() == 2 && !group.closed.contains(&cured)));
 }
 
 TEST_CASE("repair: a finding ends when the bytes are right again, on all members at once") {
@@ -376,6 +444,8 @@ TEST_CASE("repair: the back-off doubles, is bounded, and ends after an hour") {
   constexpr int64_t kNowMs = 1'700'000'000'000;
   datadir::PastRepairs history;
   CHECK((history.backoff(kNowMs) == 0s));
+  CHECK((history.backoff(kNowMs, {.cost = 1s, .local_faults = 2}) == 4s));
+  CHECK((history.backoff(kNowMs, {.cost = 1s, .local_faults = 99}) == 32s));
   for (const base::Duration expected : {10s, 20s, 40s, 80s, 160s, 320s, 320s}) {
     history.add({kNowMs, 10'000, "cause", "source"});
     CHECK((history.backoff(kNowMs) == expected));

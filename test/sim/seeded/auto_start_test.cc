@@ -75,11 +75,13 @@ void expect_all_data(Site& site) {
 }
 
 void lose_data(Site& site, Host& host) {
-  switch (site.world().rng().below(3)) {
+  switch (site.world().rng().below(4)) {
     case 0:
       return (void)host.replace_volume();
     case 1:
       return host.delete_log();
+    case 2:
+      return host.delete_data_dir();
     default:
       return host.corrupt_log();
   }
@@ -404,6 +406,7 @@ void restore_beside_a_repair(Site& site) {
   for (const auto& host : hosts) hold_down(*host);
   Host& damaged = *hosts[1];
   lose_current_file(*damaged.volume().disk, damaged.config().member_dir());
+  lose_database_file(*damaged.volume().disk, damaged.config().member_dir());
   damaged.start();
   if (!expect(site, "a wait for a repair", [&] { return damaged.is_repairing(); })) return;
   hosts[0]->restore(backup);

@@ -107,7 +107,11 @@ std::string choose(io::Disk& disk) {
   }
   CHECK((data::blocks_of(disk, data::kDataDir) == before));
   if (search.database == datadir::DatabaseRole::kLostResults && !fits.ok()) return "only a peer";
-  if (search.database == datadir::DatabaseRole::kWholeExport && !fits.ok()) return "a repair from the export";
+  const recovery::RepairPlan repair{.self = base::NodeId(1), .last_index = Index(UINT64_MAX)};
+  if (search.database == datadir::DatabaseRole::kExport && !fits.ok() &&
+      recovery::check_database_file(config, disk, repair).ok()) {
+    return "a repair from the export";
+  }
   if (!fits.ok()) {
     const bool names_remedy = fits.text().find(" away") != std::string::npos;
     return std::string(fits.code() == base::Code::kDataLoss ? "damage" : "doubt") + (names_remedy ? ", with a remedy" : "");
@@ -255,14 +259,17 @@ void make_export(io::Disk& disk, const data::Content& rows) {
 void leave_probe(io::Disk& disk) { data::write_file(disk, cluster::Paths{"/data/member"}.probe(), ""); }
 
 TEST_CASE("found store: an export replaces an unreadable store only through a repair, and never prevents one") {
-  for (const auto& [file, expected] : {std::pair("abc", "a repair from the export"), std::pair("ab", "damage, with a remedy"),
-                                       std::pair("xyz", "damage, with a remedy")}) {
+  for (const auto& [file, expected] :
+       {std::pair("abc", "a repair from the export"), std::pair("ab", "a repair from the export"),
+        std::pair("xyz", "damage, with a remedy")}) {
     CAPTURE(file);
     io::MemDisk disk;
     write_log(disk, "abc");
     write_store(disk, rows_after("abc"), "abc");
     data::write_file(disk, std::string(data::kStoreDir) + "/CURRENT", "damaged");
-    make_export(disk, rows_after(file));
+    data::Content rows = rows_after(file);
+    rows[{"members", "1"}] = R"({"id":1,"peerURLs":["http://localhost:2380"]})";
+    make_export(disk, rows);
     leave_probe(disk);
     CHECK(choose(disk) == expected);
   }
@@ -486,7 +493,7 @@ TEST_CASE("found store: one read that fails never leads to a repair") {
     CAPTURE(call);
     const std::unique_ptr<io::MemDisk> copy = sound.clone();
     FailingDisk disk(*copy, call, 1);
-    const auto open = [](const cluster::Config&, datadir::SurveyedFiles) { return base::Status(); };
+    const auto open = [](const cluster::Config&, datadir::Opening, datadir::SurveyedFiles) { return base::Status(); };
     const auto repair = [](const recovery::RepairPlan& plan) {
       FAIL_CHECK("a repair because of ", plan.cause);
       return base::Status(base::Code::kUnavailable, "no peer");

@@ -1,4 +1,4 @@
-// Bad blocks below a page cache: how MemDisk models them, and how they are found and written back.
+// Bad blocks below a page cache: how MemDisk models them, and how they are found.
 #include "io/page_cache.h"
 
 #include <doctest/doctest.h>
@@ -42,7 +42,6 @@ TEST_CASE_FIXTURE(CachedBlocks, "page cache: it hides a bad block until it is dr
       CHECK((fault == Fault::kUnreadable ? read().status().cause() == base::Cause::kIoError : *read() != content));
       // The cache has nothing better now.
       CHECK(compare().ok());
-      CHECK(io::write_back_stale_blocks(disk, path).value() == 0);
       REQUIRE(write(70 * kBlock, kBlock).ok());
     }
   }
@@ -59,17 +58,6 @@ TEST_CASE_FIXTURE(CachedBlocks, "page cache: only a write of a whole block cures
   SUBCASE("or the error passes") { disk.end_read_errors_for_test(); }
   disk.drop_cache_for_test();
   CHECK((*read() == content));
-}
-
-TEST_CASE_FIXTURE(CachedBlocks, "page cache: stale blocks are written back durably, and no others") {
-  disk.spoil_block_for_test(path, 0, Fault::kWrongByte);
-  disk.spoil_block_for_test(path, content.size() - 1, Fault::kUnreadable);
-  REQUIRE((*disk.open(path, io::OpenMode::kReadWrite))->write_at(5 * kBlock, "not synced").ok());
-  const std::string expected = *read();
-  CHECK(io::write_back_stale_blocks(disk, path).value() == 2);
-  CHECK(compare().ok());
-  disk.power_cut([] { return false; });
-  CHECK((*read() == expected));
 }
 
 }  // namespace

@@ -4,6 +4,8 @@
 #include <doctest/doctest.h>
 
 #include <functional>
+#include <set>
+#include <vector>
 
 #include "storage/damage.h"
 
@@ -12,6 +14,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using datadir::Survey;
+using recovery::RepairSource;
 using PlanLog = Survey::Log::State;
 using PlanStore = datadir::FoundStore::Kind;
 
@@ -49,6 +52,7 @@ struct Walk {
     attempts.record(action, outcome);
     return std::get<Kind>(action);
   }
+  RepairSource fail_try() { return take<action::ReplaceStore>(kNoPeer).plan.source; }
   // Returns how long the tries have lasted.
   base::Duration fail_repair() {
     base::Duration spent{0};
@@ -68,15 +72,16 @@ TEST_CASE("plan: divergence is recorded before the repair, and the repaired memb
       if (walk.config.is_auto()) walk.take<action::Consult>();
     };
     begin();
-    walk.take<action::Run>(event::Damaged{{"other data", true}});
+    walk.take<action::Restart>(event::Damaged{{"other data", true}});
     CHECK(walk.take<action::RecordDivergence>().cause == "other data");
     walk.survey.marks.store.divergence = "other data";
+    walk.survey.store.database = datadir::DatabaseRole::kExport;
     begin();
     const recovery::RepairPlan repair = walk.take<action::ReplaceStore>().plan;
-    CHECK((repair.self == base::NodeId(7) && repair.has_diverged && !repair.may_use_own_log));
+    CHECK((repair.self == base::NodeId(7) && repair.has_diverged && repair.source == RepairSource::kPeers));
     walk.survey.marks.store.divergence.reset();
     begin();
-    CHECK(walk.wants<action::Run>());
+    CHECK(walk.wants<action::Restart>());
   }
 }
 
@@ -84,32 +89,44 @@ TEST_CASE("plan: damage counts for one repair, and a member that closed in vain 
   Walk walk;
   const event::Damaged damaged{{"a bad checksum"}, /*can_serve=*/true};
   const auto pause_in_service = [&walk] {
-    return datadir::PastRepairs().backoff(0, std::get<action::Run>(walk.next()).failed_repairs);
+    REQUIRE(walk.wants<action::Restart>());
+    return datadir::PastRepairs().backoff(0, walk.attempts.failed_repairs);
   };
   for (const base::Duration pause : {10s, 20s, 40s, 80s, 160s, 320s, 600s, 600s}) {
-    walk.take<action::Run>(damaged);
+    walk.take<action::Restart>(damaged);
     CHECK((walk.fail_repair() == kRepairPatience));
     walk.take<action::GiveUpRepair>();
     CHECK((pause_in_service() == pause));
   }
-  walk.take<action::Run>(damaged);
+  walk.take<action::Restart>(damaged);
   CHECK((walk.take<action::ReplaceStore>().pause == 0s));
   CHECK((pause_in_service() == 0s));
 }
 
 TEST_CASE("plan: a closed member waits as long as its last try took") {
   Walk walk;
-  walk.take<action::Run>(event::OpenFailed{kCorrupt});
+  walk.take<action::Restart>(event::OpenFailed{kCorrupt});
   walk.take<action::ReplaceStore>(event::StoreNotReplaced{kNoPeer.result, 40s});
   CHECK((walk.take<action::ReplaceStore>(kNoPeer).pause == 40s));
   CHECK(walk.wants<action::GiveUpRepair>());
 }
 
+TEST_CASE("plan: the pause doubles while the member's own disk refuses the data") {
+  Walk walk;
+  walk.survey.store = {.error = kCorrupt, .has_folder = true, .database = datadir::DatabaseRole::kLostResults};
+  const event::StoreNotReplaced full{{recovery::RepairResult::Outcome::kLocalFault, {base::Code::kResourceExhausted, "full"}}};
+  for (const int pause_ms : {0, 500, 1000, 2000, 4000, 8000, 8000}) {
+    if (walk.wants<action::GiveUpRepair>()) walk.take<action::GiveUpRepair>();
+    CHECK((walk.take<action::ReplaceStore>(full).pause == std::chrono::milliseconds(pause_ms)));
+  }
+}
+
 TEST_CASE("plan: a damaged member that turns out to be beyond repair is opened again if it can serve") {
   for (const bool can_serve : {true, false}) {
     Walk walk;
-    walk.take<action::Run>(event::Damaged{{"a bad checksum"}, can_serve});
+    walk.take<action::Restart>(event::Damaged{{"a bad checksum"}, can_serve});
     walk.survey.log.state = PlanLog::kUnknown;
+    walk.attempts.stops_by_damage = 2;
     CHECK((can_serve ? walk.wants<action::GiveUpRepair>() : walk.wants<action::Refuse>()));
   }
 }
@@ -117,41 +134,120 @@ TEST_CASE("plan: a damaged member that turns out to be beyond repair is opened a
 TEST_CASE("plan: a single member that damage has stopped tries its store once more before it exits") {
   Walk walk;
   walk.survey.log.peers.clear();
+  walk.survey.store.database = datadir::DatabaseRole::kExport;
   const event::Damaged damaged{{"a bad checksum"}};
   for (int repairs = 0; repairs < 2; ++repairs) {
-    walk.take<action::Run>(damaged);
+    walk.take<action::Restart>(damaged);
     walk.fail_repair();
     walk.take<action::GiveUpRepair>();
-    walk.take<action::Run>(damaged);
+    walk.take<action::Restart>(damaged);
     if (repairs == 0) walk.take<action::ReplaceStore>();
   }
   walk.fail_repair();
-  CHECK(walk.wants<action::Refuse>());
+  const action::Refuse refusal = std::get<action::Refuse>(walk.next());
+  CHECK((refusal.lacks_source && refusal.failure.error.text().contains("etcdutl salvage")));
 }
 
-TEST_CASE("plan: the own log is used after the peers have had a try, and after an I/O error has lasted") {
-  for (const auto& [is_alone, error, repairs] :
-       {std::tuple(true, kCorrupt, 0), {false, kCorrupt, 1}, {true, kUnreadable, 3}, {false, kUnreadable, 3}}) {
+TEST_CASE("plan: each try names one source: the database file, the recent writes, and then the peers") {
+  using enum RepairSource;
+  using Role = datadir::DatabaseRole;
+  struct Row {
+    const char* rule;
+    Role database;
+    base::Status store_error;  // ok: the running member has found the damage
+    bool needs_peer;
+    std::vector<RepairSource> sources;
+  };
+  const Row rows[] = {
+      {"the store does not open", Role::kExport, kCorrupt, false, {kDatabaseFile, kRecentWrites, kPeers, kPeers}},
+      {"there is no file", Role::kNone, kCorrupt, false, {kRecentWrites, kPeers}},
+      {"the store opens", Role::kExport, {}, false, {kDatabaseFile, kPeers}},
+      {"the running member has found the file damaged", Role::kExport, {}, true, {kPeers}},
+      {"only Go etcd knew the results", Role::kLostResults, kCorrupt, false, {kPeers}},
+      {"an I/O error may pass", Role::kExport, kUnreadable, false, {kPeers}},
+  };
+  for (const Row& row : rows) {
+    CAPTURE(row.rule);
     Walk walk;
-    walk.survey.store = {.error = error, .has_folder = true};
+    if (row.store_error.ok()) walk.take<action::Restart>(event::Damaged{{"a bad checksum", false, row.needs_peer}, true});
+    walk.survey.store = {.error = row.store_error, .has_folder = true, .database = row.database};
+    for (const RepairSource source : row.sources) CHECK(walk.fail_try() == source);
+  }
+}
+
+TEST_CASE("plan: the own files are used once an I/O error has lasted") {
+  for (const bool is_alone : {true, false}) {
+    Walk walk;
     if (is_alone) walk.survey.log.peers.clear();
-    for (int i = 0; i <= repairs; ++i) {
-      if (i > 0) walk.take<action::GiveUpRepair>();
-      CHECK(walk.take<action::ReplaceStore>(kNoPeer).plan.may_use_own_log == (i == repairs));
-      walk.fail_repair();
+    walk.take<action::Restart>(event::OpenFailed{kUnreadable});
+    walk.survey.store = {.error = kUnreadable, .has_folder = true, .database = datadir::DatabaseRole::kExport};
+    walk.survey.read_error = kUnreadable;
+    base::Duration waited{0};
+    while (waited < storage::kIoErrorPatience) {
+      CHECK(walk.attempts.survey_options().reads_whole_store);
+      if (walk.wants<action::GiveUpRepair>()) walk.take<action::GiveUpRepair>();
+      if (!is_alone) CHECK(std::get<action::ReplaceStore>(walk.next()).plan.source == RepairSource::kPeers);
+      waited += is_alone ? walk.take<action::WaitForReads>().pause : walk.take<action::ReplaceStore>(kNoPeer).pause;
     }
+    if (!is_alone) walk.fail_repair(), walk.take<action::GiveUpRepair>();
+    CHECK(walk.fail_try() == RepairSource::kDatabaseFile);
+    walk.fail_repair();
     CHECK((is_alone ? walk.wants<action::Refuse>() : walk.wants<action::GiveUpRepair>()));
   }
 }
 
-TEST_CASE("plan: damage that each initial check finds again leads on to the own log") {
-  Walk walk;
-  const event::Damaged damaged{.found = {"a bad checksum"}, .was_open = false};
-  walk.take<action::Run>(damaged);
-  walk.fail_repair();
-  walk.take<action::GiveUpRepair>();
-  walk.take<action::Run>(damaged);
-  CHECK(walk.take<action::ReplaceStore>().plan.may_use_own_log);
+TEST_CASE("plan: own files that have given a store which fails are not used again") {
+  for (const Event& failure : {Event(event::OpenFailed{kCorrupt}), Event(event::Damaged{{"a bad row"}})}) {
+    Walk walk;
+    walk.survey.store.database = datadir::DatabaseRole::kExport;
+    walk.take<action::Restart>(failure);
+    CHECK(walk.take<action::ReplaceStore>().plan.source == RepairSource::kDatabaseFile);
+    walk.take<action::Restart>(failure);
+    CHECK(walk.fail_try() == RepairSource::kPeers);
+  }
+}
+
+TEST_CASE("plan: how the member is opened") {
+  struct Row {
+    const char* rule;
+    std::function<void(Walk&)> change;
+    Action expected;
+  };
+  const auto go_has_run = [](Walk& walk) { walk.survey.store.kind = PlanStore::kDatabase; };
+  const Row rows[] = {
+      {"it has a log and a store", [](Walk&) {}, action::Restart()},
+      {"Go etcd has run here", go_has_run, action::TakeOver()},
+      {"the directory is empty", [](Walk& walk) { walk.survey = {}; }, action::Found()},
+      {"and the cluster exists", [](Walk& walk) { walk.survey = {}, walk.config.existing_cluster = true; }, action::Join()},
+      {"and the flag means nothing", [](Walk& walk) { walk.survey = {}, walk.attempts.forces_new_cluster = true; },
+       action::Found()},
+      {"Go etcd was killed in its first start", [&](Walk& walk) { go_has_run(walk), walk.survey.log.is_empty = true; },
+       action::Found{true}},
+      {"the start is forced", [](Walk& walk) { walk.attempts.forces_new_cluster = true; }, action::ForceNewCluster()},
+      {"on Go's data", [&](Walk& walk) { go_has_run(walk), walk.attempts.forces_new_cluster = true; },
+       action::ForceNewCluster{true}},
+  };
+  for (const Row& row : rows) {
+    CAPTURE(row.rule);
+    Walk walk;
+    row.change(walk);
+    REQUIRE(walk.next().index() == row.expected.index());
+    CHECK(opening_of(walk.next()).value().imports_database == opening_of(row.expected).value().imports_database);
+  }
+}
+
+TEST_CASE("plan: a restored cluster draws its id once") {
+  Walk walk("auto");
+  const auto draws = [&walk] { return std::get<action::Consult>(walk.next()).draws_cluster_id; };
+  CHECK_FALSE(draws());
+  walk.survey.log.restored_voters = {base::NodeId(7)};
+  CHECK_FALSE(draws());
+  walk.survey.log.cluster_id = cluster::cluster_id({base::NodeId(7)});
+  CHECK(draws());
+  walk.survey.log.restored_voters.emplace_back(8);
+  CHECK(draws());
+  walk.survey.marks.is_renamed = true;
+  CHECK_FALSE(draws());
 }
 
 TEST_CASE("plan: which failed openings lead to a repair") {
@@ -173,8 +269,9 @@ TEST_CASE("plan: which failed openings lead to a repair") {
   for (const Row& row : rows) {
     CAPTURE(row.rule);
     Walk walk;
+    walk.survey.store.database = datadir::DatabaseRole::kExport;
     row.change(walk);
-    walk.take<action::Run>(event::OpenFailed{row.error});
+    walk.attempts.record(walk.next(), event::OpenFailed{row.error});
     CHECK(walk.wants<action::ReplaceStore>() == row.is_repaired);
     if (!row.is_repaired) CHECK(std::get<action::Refuse>(walk.next()).failure.error == row.error);
   }
@@ -182,9 +279,9 @@ TEST_CASE("plan: which failed openings lead to a repair") {
 
 TEST_CASE("plan: the error of an opening does not count against the repaired store") {
   Walk walk;
-  walk.take<action::Run>(event::OpenFailed{kCorrupt});
+  walk.take<action::Restart>(event::OpenFailed{kCorrupt});
   walk.take<action::ReplaceStore>();
-  CHECK(walk.wants<action::Run>());
+  CHECK(walk.wants<action::Restart>());
 }
 
 TEST_CASE("plan: a log that cannot be read is restarted only after the error has lasted") {
@@ -224,20 +321,24 @@ TEST_CASE("plan: any refusal after a failed read waits, and the patience begins 
 TEST_CASE("plan: an I/O error of an opening leads to a repair only if a read of the store fails too") {
   Walk walk;
   CHECK_FALSE(walk.attempts.survey_options().reads_whole_store);
-  walk.take<action::Run>(event::OpenFailed{kUnreadable});
+  walk.take<action::Restart>(event::OpenFailed{kUnreadable});
   CHECK((walk.attempts.needs_survey() && walk.attempts.survey_options().reads_whole_store));
   CHECK(walk.wants<action::Refuse>());
   walk.survey.store.error = walk.survey.read_error = kUnreadable;
-  CHECK_FALSE(walk.take<action::ReplaceStore>().plan.may_use_own_log);
+  CHECK(walk.fail_try() == RepairSource::kPeers);
 }
 
 TEST_CASE("plan: --force-new-cluster holds for one opening") {
   Walk walk("new", /*forces=*/true);
-  walk.take<action::Run>(event::OpenFailed{kCorrupt});
-  CHECK(walk.take<action::ReplaceStore>().plan.peers.empty());
-  walk.take<action::Run>(event::Damaged{{"a bad checksum"}});
+  walk.survey.store.database = datadir::DatabaseRole::kExport;
+  walk.take<action::ForceNewCluster>(event::OpenFailed{kCorrupt});
+  Walk without_file = walk;
+  without_file.fail_try();
+  CHECK(without_file.wants<action::Refuse>());
+  walk.take<action::ReplaceStore>();
+  walk.take<action::ForceNewCluster>(event::Damaged{{"a bad checksum"}});
   CHECK_FALSE(walk.attempts.forces_new_cluster);
-  CHECK(walk.take<action::ReplaceStore>().plan.peers.size() == 1);
+  CHECK(walk.fail_try() == RepairSource::kPeers);
 }
 
 TEST_CASE("plan: what follows when a member closes") {
@@ -258,7 +359,7 @@ TEST_CASE("plan: what follows when a member closes") {
     CAPTURE(row.rule);
     Walk walk(row.cluster_state);
     if (walk.config.is_auto()) walk.take<action::Consult>();
-    walk.take<action::Run>(row.result);
+    walk.take<action::Restart>(row.result);
     CHECK_FALSE(walk.attempts.needs_survey());
     CHECK(walk.next().index() == row.next.index());
   }
@@ -299,28 +400,31 @@ bool set_facts(size_t number, Walk& walk) {
   walk.config.self_repair = pick(2) == 1;
   walk.config.existing_cluster = pick(2) == 1;
   walk.attempts.forces_new_cluster = pick(2) == 1;
-  walk.attempts.start.is_admitted = walk.config.is_auto() && pick(2) == 1;
+  if (pick(2) == 1) survey.store.database = datadir::DatabaseRole::kExport;
   return number == 0;
 }
 
-// The first invariant of plan.h that the next action breaks; null if there is none.
-const char* broken_invariant(Walk& walk) {
+// The first invariant of plan.h that the action breaks; null if there is none.
+const char* broken_invariant(const Walk& walk, const Action& action) {
   const Survey& survey = walk.survey;
-  const Action action = walk.next();
   const bool is_readable = survey.marks.error.ok() && survey.store.error.ok();
-  if (std::holds_alternative<action::Run>(action)) {
+  if (const std::optional<datadir::Opening> opening = opening_of(action)) {
     if (!is_readable || !survey.log.misfit.ok()) return "runs on files with an error";
     if (!survey.log.exists && (survey.store.head.holds_data() || !survey.half_placed_restore.ok())) return "founds over data";
     if (survey.marks.exclusion && !walk.config.force_new_cluster) return "runs although it is excluded";
+    if (walk.config.is_auto() && !walk.attempts.start.is_admitted) return "runs without asking the others";
+    if (opening->is_first_start() == survey.log.exists) return "founds on a log, or restarts without one";
   } else if (const auto* const replace = std::get_if<action::ReplaceStore>(&action)) {
     if (!walk.config.self_repair || survey.log.state != PlanLog::kSound) return "replaces a store without a sound log";
     if (survey.store.error.ok() && survey.log.misfit.ok() && !survey.marks.store.divergence &&
-        survey.snap_folder != Survey::SnapFolder::kMissing) {
+        survey.snap_folder != Survey::SnapFolder::kMissing && walk.attempts.start.store_error.ok()) {
       return "replaces a sound store";
     }
-    const bool may_pass = survey.store.error == kUnreadable || !survey.marks.error.ok();
-    if (replace->plan.may_use_own_log && (may_pass || survey.marks.store.divergence)) return "rebuilds too early, or in vain";
-    if (survey.marks.store.divergence && replace->plan.peers.empty()) return "replaces a diverged store without another copy";
+    const bool may_pass = (survey.store.error == kUnreadable || !survey.marks.error.ok()) &&
+                          !walk.attempts.survey_options().read_errors_have_lasted;
+    const bool asks_peers = replace->plan.source == RepairSource::kPeers;
+    if (!asks_peers && (may_pass || survey.marks.store.divergence)) return "rebuilds too early, or in vain";
+    if (asks_peers && (replace->plan.peers.empty() || walk.config.force_new_cluster)) return "asks peers that it does not have";
   } else if (std::holds_alternative<action::RestartLog>(action)) {
     if (!walk.config.self_repair || survey.log.state != PlanLog::kDamaged) return "restarts a log that may be sound";
   } else if (const auto* const aside = std::get_if<action::SetStoreAside>(&action)) {
@@ -331,15 +435,57 @@ const char* broken_invariant(Walk& walk) {
   return nullptr;
 }
 
-TEST_CASE("plan: no combination of facts loses data, or acts on an error that may pass") {
-  std::set<size_t> kinds;
-  for (size_t number = 0;; ++number) {
-    Walk walk;
-    if (!set_facts(number, walk)) break;
-    kinds.insert(walk.next().index());
-    if (const char* const broken = broken_invariant(walk)) FAIL("combination ", number, ": ", std::string(broken));
+// The ways in which the action can end without ending the process. The directory stays as it is.
+std::vector<Event> outcomes_of(const Action& action) {
+  const base::Duration long_time = storage::kIoErrorPatience;
+  if (opening_of(action)) {
+    return {event::OpenFailed{kCorrupt},
+            event::Damaged{{"a bad checksum"}, true},
+            event::Damaged{{"other data", true}},
+            event::FilesLost{kCorrupt, true},
+            event::FilesLost{kCorrupt, false},
+            event::Removed{true},
+            event::Removed{false}};
   }
-  CHECK(kinds.size() == 7);  // Run, Refuse, Consult, SetStoreAside, WaitForReads, RestartLog and ReplaceStore
+  if (std::holds_alternative<action::ReplaceStore>(action)) return {event::StoreNotReplaced{kNoPeer.result, long_time}};
+  if (std::holds_alternative<action::RestartLog>(action)) return {event::LogNotRepaired{kCorrupt}};
+  if (std::holds_alternative<action::Consult>(action)) return {event::Done()};
+  return {};
+}
+
+struct Exploration {
+  static constexpr int kActionsMax = 4;
+
+  void follow(Walk& walk, int depth = 1) {
+    const Action action = walk.next();
+    kinds.insert(action.index());
+    was_admitted = was_admitted || walk.attempts.start.is_admitted;
+    if (const char* const broken = broken_invariant(walk, action)) FAIL("combination ", number, ": ", std::string(broken));
+    if (depth == kActionsMax) return;
+    const Attempts before = walk.attempts;
+    for (const Event& outcome : outcomes_of(action)) {
+      walk.attempts = before;
+      walk.attempts.record(action, outcome);
+      follow(walk, depth + 1);
+    }
+  }
+
+  size_t number = 0;
+  std::set<size_t> kinds;
+  bool was_admitted = false;
+};
+
+TEST_CASE("plan: no combination of facts and outcomes loses data, or acts on an error that may pass") {
+  Exploration explored;
+  const Walk sound;
+  for (Walk walk = sound; set_facts(explored.number, walk); walk = sound, ++explored.number) explored.follow(walk);
+  for (bool Survey::* const comes_first : {&Survey::has_interrupted_swap, &Survey::needs_upgrade}) {
+    Walk walk;
+    walk.survey.*comes_first = true;
+    explored.follow(walk);
+  }
+  CHECK(explored.was_admitted);
+  CHECK(explored.kinds.size() == std::variant_size_v<Action>);
 }
 
 }  // namespace
