@@ -372,6 +372,11 @@ class StoreFinder {
     if (!database_.ok()) return beside_unreadable_database(log);
 
     const Candidates candidates{disk_, config_, log, open_store_, ours_, *database_, is_ahead, is_export_};
+    // The only voter goes on from its latest data, also if a copy has caught its log earlier (repair/log_repair.h).
+    if (is_ahead && is_export_ && database_->is_sealed && database_->head.members.size() == 1 &&
+        database_->head.index > log.start.index + log.entries.size() && !is_foreign_export(disk_, config_)) {
+      return std::move(database_);
+    }
     // An export replaces a store that cannot be opened only in a repair.
     const Result<bool> uses_database =
         is_export_ && database_->is_sealed && !is_store_open() ? false : candidates.prefers_database();

@@ -14,6 +14,7 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/found_store.h"
+#include "datadir/member_database.h"
 #include "datadir/proof/log_match.h"
 #include "datadir/repair/damaged_values.h"
 #include "datadir/repair/past_repairs.h"
@@ -23,6 +24,8 @@
 #include "etcdserver.pb.h"
 #include "io/overlay_disk.h"
 #include "storage/backend.h"
+#include "storage/bolt/database_engine.h"
+#include "storage/bolt/seal.h"
 #include "storage/damage.h"
 #include "storage/snap/snap.h"
 #include "storage/wal/tail_reader.h"
@@ -84,26 +87,20 @@ class LogRepair {
   LogRepair(const cluster::Config& config, io::Disk& disk, const Survey& found) : config_(config), disk_(disk), found_(found) {}
 
   Status examine(const WaitForLock& wait) {
-    if (!found_.store.error.ok()) return found_.store.error;
+    if (!found_.store.error.ok() && !storage::is_damage(found_.store.error)) return found_.store.error;
     if (!found_.marks.error.ok()) return found_.marks.error;
-    const StoreHead& head = found_.store.head;
-    // A database of Go etcd has no checksums.
-    if (found_.store.kind != FoundStore::Kind::kOurs || head.is_installing || head.index == Index(0) ||
-        head.term == base::Term(0) || found_.marks.store.divergence) {
-      return not_repairable("there is no sound store");
+    if (found_.marks.store.divergence) return not_repairable("there is no sound store");
+    if (found_.store.has_folder) {
+      Result<std::unique_ptr<io::File>> lock = open_locked(disk_, config_.paths().store_lock(), io::OpenMode::kCreate, wait);
+      if (!lock.ok()) return lock.status();
+      lock_ = std::move(*lock);
     }
-    Result<std::unique_ptr<io::File>> lock = open_locked(disk_, config_.paths().store_lock(), io::OpenMode::kCreate, wait);
-    if (!lock.ok()) return lock.status();
-    lock_ = std::move(*lock);
-    const Index requested = head.last_request ? std::min(head.last_request->index, head.index) : head.index;
-    const uint64_t extra_bytes = std::min(storage::wal::kTailExtraBytes, cluster::plan_memory(config_).log_kept);
-    Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, requested, wal_options(config_), extra_bytes);
-    if (!tail.ok()) return tail.status();
-    tail_ = std::move(*tail);
-    if (Status evident = check_evidence(tail_, head); !evident.ok()) return evident;
-    const Index reached = std::max(index_behind_damage(disk_, found_.store.path), exported_index(disk_, config_.member_dir()));
-    if (Status whole = check_log_reaches(reached, tail_.last(), wal_dir_); !whole.ok()) return whole;
-    return read_store(found_.store);
+    Status from_store = examine_store();
+    if (from_store.ok() || from_store.cause() == base::Cause::kIoError || found_.store.database != DatabaseRole::kExport) {
+      return from_store;
+    }
+    const Status from_file = examine_database_file();
+    return from_file.ok() || found_.store.kind == FoundStore::Kind::kDatabase ? from_file : from_store;
   }
 
   Status restart_log() {
@@ -123,18 +120,75 @@ class LogRepair {
 
   NodeId self() const { return NodeId(identity_.nodeid()); }
   Index applied() const { return snapshot_.index; }
+  const char* source() const { return source_; }
+  // nullopt: the log reaches applied().
+  std::optional<Index> early_end() const { return early_end_; }
 
  private:
   // The log is about to be given up as a second copy, so all of the store must be readable.
-  Status read_store(const Survey::Store& store) {
+  Status examine_store() {
+    if (!found_.store.error.ok()) return found_.store.error;
+    if (found_.store.kind != FoundStore::Kind::kOurs) return not_repairable("there is no sound store");
+    const Index reached = std::max(index_behind_damage(disk_, found_.store.path), exported_index(disk_, config_.member_dir()));
+    if (Status evident = read_log(found_.store.head, reached); !evident.ok()) return evident;
     io::OverlayDisk unchanged(disk_);
-    const auto engine = storage::LevelDbEngine::open(unchanged, store.path, store_options(config_));
-    if (!engine.ok()) return engine.status();
-    const Result<StoreHead> head = read_store_head(**engine);
+    const auto engine = storage::LevelDbEngine::open(unchanged, found_.store.path, store_options(config_));
+    const Result<StoreHead> head = engine.ok() ? read_store_head(**engine) : engine.status();
     if (!head.ok()) return head.status();
-    if (head->index != store.head.index) return not_repairable("another process has used the store since the survey");
-    if (Status read = check_all_rows(**engine); !read.ok()) return read;
-    storage::Backend rows(**engine);
+    if (head->index != found_.store.head.index) return not_repairable("another process has used the store since the survey");
+    const Status read = check_all_rows(**engine);
+    return read.ok() ? describe_snapshot(**engine, *head) : read;
+  }
+
+  // The next start finds the store damaged or behind the new log, and imports the file.
+  Status examine_database_file() {
+    source_ = kExportSource;
+    const std::string path = config_.paths().database();
+    const Result<bool> is_sealed = storage::bolt::is_sealed(disk_, path);
+    if (!is_sealed.ok() || !*is_sealed) return not_repairable("there is no sound store");  // Go etcd has no checksums.
+    const auto file = storage::bolt::DatabaseEngine::open(disk_, path);
+    const Result<StoreHead> head = file.ok() ? read_store_head(**file) : file.status();
+    if (!head.ok()) return head.status();
+    const Index reached = std::max(index_in_remains(disk_, config_.member_dir()), found_.store.head.index);
+    if (Status evident = read_log(*head, reached); !evident.ok()) return evident;
+    if (!early_end_ && is_foreign_export(disk_, config_)) return not_repairable(path + " is of another history");
+    return describe_snapshot(**file, *head);
+  }
+
+  // `reached`: the last entry of which any file knows.
+  Status read_log(const StoreHead& head, Index reached) {
+    early_end_.reset();
+    if (head.is_installing || head.index == Index(0) || head.term == base::Term(0))
+      return not_repairable("there is no sound store");
+    const Index requested = head.last_request ? std::min(head.last_request->index, head.index) : head.index;
+    const uint64_t extra_bytes = std::min(storage::wal::kTailExtraBytes, cluster::plan_memory(config_).log_kept);
+    Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, requested, wal_options(config_), extra_bytes);
+    if (!tail.ok()) return tail.status();
+    tail_ = std::move(*tail);
+    if (Status evident = check_evidence(tail_, head); !evident.ok() && !read_short_log(head)) return evident;
+    return check_log_reaches(reached, tail_.last(), wal_dir_);
+  }
+
+  // Whether the log is sound, ends before `head`, and is of the same history as far as the files show.
+  bool read_short_log(const StoreHead& head) {
+    const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir_, wal_options(config_));
+    if (!read.ok()) return false;
+    const storage::WalContents& log = read->contents;
+    const Index last = log.start.index + log.entries.size();
+    const base::Term last_term = log.entries.empty() ? log.start.term : log.entries.back().term;
+    // Without the probe, Go etcd has written the end of this log, and the store may be left from before that.
+    if (last >= head.index || last_term > head.term || !disk_.stat(config_.paths().probe()).ok()) return false;
+    if (is_foreign_export(disk_, config_)) return false;
+    storage::HardState state = log.state;
+    if (state.term < head.term) state = {head.term, base::kNoNode, {}};
+    tail_ = {
+        .metadata = log.metadata, .state = state, .before = head.index, .end = {read->segments.back().sequence, read->crc}};
+    early_end_ = last;
+    return true;
+  }
+
+  Status describe_snapshot(storage::Engine& engine, const StoreHead& head) {
+    storage::Backend rows(engine);
     if (!identity_.ParseFromString(tail_.metadata) || identity_.nodeid() == 0) {
       Result<etcdserverpb::Metadata> identity = identity_without_log(config_, found_.marks, rows);
       if (!identity.ok()) return identity.status();
@@ -143,7 +197,10 @@ class LogRepair {
     cluster::Membership membership(rows, self(), identity_.clusterid(), 0);
     if (Status read = membership.recover(); !read.ok()) return read;
     if (membership.find(self()) == nullptr) return not_repairable("the store does not list this member");
-    snapshot_ = {store.head.index, store.head.term, membership.conf_state(), cluster::v2_store_json(membership)};
+    if (early_end_ && membership.conf_state().voters != std::vector{self()}) {
+      return not_repairable("the log ends before the store, and other voters may count on an entry or a vote that is lost");
+    }
+    snapshot_ = {head.index, head.term, membership.conf_state(), cluster::v2_store_json(membership)};
     return {};
   }
 
@@ -152,7 +209,9 @@ class LogRepair {
   const Survey& found_;
   const std::string wal_dir_ = config_.effective_wal_dir();
   std::unique_ptr<io::File> lock_;  // of the store
+  const char* source_ = kOwnStoreSource;
   Tail tail_;
+  std::optional<Index> early_end_;
   etcdserverpb::Metadata identity_;
   storage::SnapFile snapshot_;
 };
@@ -169,13 +228,20 @@ Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clo
   if (!done.ok()) return done;
   const base::Duration took = clock.now() - began;
   PastRepairs past = found.marks.repairs;
-  past.add({clock.unix_ns() / 1'000'000, took / std::chrono::milliseconds(1), cause, kOwnStoreSource});
+  past.add({clock.unix_ns() / 1'000'000, took / std::chrono::milliseconds(1), cause, repair.source()});
   if (const Status saved = save_past_repairs(disk, config.member_dir(), past); !saved.ok()) {
     base::log::warn("cannot record the repair", {{"error", saved}});
   }
+  if (const std::optional<Index> last = repair.early_end()) {
+    base::log::warn("the log ends before the member's data, as in a copy of a running member; a new log continues that data",
+                    {{"last-index", last->value()},
+                     {"applied-index", repair.applied().value()},
+                     {"source", repair.source()},
+                     base::log::shown()});
+  }
   base::log::warn("repaired the log", {{"local-member-id", base::hex(repair.self().value())},
                                        {"cause", cause},
-                                       {"source", kOwnStoreSource},
+                                       {"source", repair.source()},
                                        {"applied-index", repair.applied().value()},
                                        base::log::Field::duration("took", took.count()),
                                        base::log::shown()});

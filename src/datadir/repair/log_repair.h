@@ -1,9 +1,11 @@
-// Repairs a damaged log without a peer, if the store has passed the damage. Blocking.
+// Repairs a log without a peer, from a sound store or else a sound member/snap/db. Blocking.
 //
-// Let A be the last entry that a sound store has applied. The records after the last damage (storage/wal/tail_reader.h) must
-// include a hard state, and entries from A + 1 or earlier up to A or later. That state is the newest, so no vote is lost. An
-// entry replaces all from its index on, so no entry after A is lost. Those up to A are committed, and the store stands for
-// them.
+// Let A be the last entry that it has applied. The records after the last damage (storage/wal/tail_reader.h) must include a
+// hard state, and entries from A + 1 or earlier up to A or later. That state is the newest, so no vote is lost. An entry
+// replaces all from its index on, so no entry after A is lost. Those up to A are committed, and the data stands for them.
+//
+// The only voter also goes on if its log is sound but ends before A, as in a copy that was made while it ran. It has promised
+// nothing to another voter. Either way, no other file may show that the member had applied an entry that is now lost.
 //
 // The log then goes on in one new segment, with a snapshot at A. A kill before that segment has its name changes nothing, and
 // afterwards no start reads the older ones.
