@@ -274,6 +274,7 @@ void Node::create_replication() {
       .accepts_message = std::bind_front(&LineageKeeper::accepts, background_.lineage.get()),
       .lineage = [this] { return datadir::to_text(background_.lineage->lineage()); },
       .admits_lineage = std::bind_front(&LineageKeeper::admits, background_.lineage.get()),
+      .on_stream_opened = [this](base::NodeId id) { background_.lineage->compare_logs(id); },
   });
   background_.reconfiguration = std::make_unique<Reconfiguration>(Reconfiguration::Parts{
       .config = config_,

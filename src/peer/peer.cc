@@ -657,6 +657,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   }
   if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
   attempt->was_open = true;
+  if (shared_->events != nullptr) shared_->events->on_stream_opened(id_);
   if (channel == Channel::kMessage) stream_failure_ = {};
   record_round_trip(shared_->now() - asked);
   set_active();

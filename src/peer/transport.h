@@ -48,6 +48,8 @@ class Events {
   // The text of this member's lineage (datadir/lineage.h), and whether one that another member names fits it. Empty: none.
   virtual std::string lineage() const { return {}; }
   virtual bool admits_lineage(base::NodeId /*from*/, std::string_view /*lineage*/) { return true; }
+  // A stream from `id`, which this member has dialled, is open. No message has been read from it yet.
+  virtual void on_stream_opened(base::NodeId /*id*/) {}
 };
 
 class Transport {

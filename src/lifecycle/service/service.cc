@@ -25,6 +25,7 @@
 #include "member/access/access.h"
 #include "member/errors.h"
 #include "member/integrity/corruption_checker.h"
+#include "member/integrity/lineage_keeper.h"
 #include "member/integrity/self_repair.h"
 #include "member/maintenance/defragmenter.h"
 #include "member/node_wiring.h"
@@ -243,6 +244,7 @@ void Service::open_frontends() {
   receiver_ = std::make_unique<member::SnapshotReceiver>(home, all.environment, config_.snap_dir(), link_->transport(), step,
                                                          [this] { return node_->db_size_in_use_bytes(); });
   receiver_->set_make_room([this] { return datadir::release_export(config_, runtime_.disk()); });
+  receiver_->set_prepare(std::bind_front(&member::LineageKeeper::compare_before_snapshot, &all.lineage));
   if (config_.is_auto()) auto_member_ = make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
   peer_guard_ = std::make_unique<web::PeerGuard>(all);

@@ -9,7 +9,6 @@
 #include "base/gather.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
-#include "peer/transport.h"
 
 namespace member {
 namespace {
@@ -125,10 +124,25 @@ std::optional<LineageKeeper::Answer> LineageKeeper::parse_answer(const base::Res
                 first_different_entry(parts_.log(), parts_.consensus.committed_index(), marks), std::string(marks)};
 }
 
-void LineageKeeper::compare_logs(const cluster::Member& member) {
-  if (environment_.members == nullptr || environment_.peers == nullptr || environment_.peers->active_since(member.id) ||
-      !comparing_.insert(member.id).second)
-    return;
+void LineageKeeper::compare_before_snapshot(base::NodeId from, const std::function<void()>& done) {
+  for (const cluster::Member& other : cluster::other_members(membership_)) {
+    if (other.id != from) compare_logs(other.id);
+  }
+  compare_logs(from, done);
+}
+
+void LineageKeeper::compare_logs(base::NodeId id, const std::function<void()>& done) {
+  const cluster::Member* const member = membership_.find(id);
+  const auto other = announced_.find(id);
+  const bool can_compare = environment_.members != nullptr && member != nullptr && lineage_.has_begun() &&
+                           other != announced_.end() && other->second.has_begun();
+  // A comparison that is under way is good enough for a stream, but may be too old for a snapshot.
+  if (!can_compare || (done == nullptr && comparing_.contains(id))) return done != nullptr ? done() : void();
+  comparing_.insert(id);
+  const auto finish = [this, id, done](const std::optional<Answer>& answer) {
+    end_comparison(id, answer);
+    if (done != nullptr) done();
+  };
   const base::Index committed = parts_.consensus.committed_index();
   // A member that stopped just after a snapshot of its log has its last request only in the files.
   const base::Index last = last_request_index();
@@ -138,26 +152,21 @@ void LineageKeeper::compare_logs(const cluster::Member& member) {
                   : std::max(committed - std::min(committed.value(), kComparedEntries), parts_.log().first_index());
   peer::Question question;
   question.target = std::string(kLineagePage) + entries_query(first);
-  const auto on_answer = [this, id = member.id, first, last, needs_files](const base::Result<peer::Answer>& response) {
+  const auto on_answer = [this, finish, first, last, needs_files](const base::Result<peer::Answer>& response) {
     const std::optional<Answer> answer = parts_.consensus.stopping() ? std::nullopt : parse_answer(response);
-    if (!needs_files || !answer || answer->differs_at || answer->marks.empty()) return end_comparison(id, answer);
+    if (!needs_files || !answer || answer->differs_at || answer->marks.empty()) return finish(answer);
     const auto judged = std::make_shared<Answer>(*answer);
     environment_.helper.submit(
         [judged, first, last, &disk = environment_.files, dir = parts_.config.effective_wal_dir()] {
           judged->differs_at = first_different_mark(marks_in_files(disk, dir, first, last), judged->marks);
         },
-        [this, id, judged] { end_comparison(id, *judged); });
+        [finish, judged] { finish(*judged); });
   };
-  environment_.members->ask(member, std::move(question), kLineageTimeout, on_answer);
+  environment_.members->ask(*member, std::move(question), kLineageTimeout, on_answer);
 }
 
 void LineageKeeper::end_comparison(base::NodeId id, const std::optional<Answer>& answer) {
-  comparing_.erase(id);
-  if (parts_.consensus.stopping() || environment_.peers->active_since(id)) {
-    posting_.erase(id);
-  } else {
-    posting_.insert(id);
-  }
+  comparing_.erase(comparing_.find(id));
   if (parts_.consensus.stopping() || !answer || datadir::are_in_conflict(lineage_, answer->lineage)) return;
   other_logs_.erase(id);
   if (!answer->differs_at) return;
@@ -171,14 +180,12 @@ void LineageKeeper::end_comparison(base::NodeId id, const std::optional<Answer>&
     leave_lineage(*answer->differs_at);
 }
 
-// A leader repeats what is dropped here. One that this member follows already is not held up, except for a snapshot.
+// A leader repeats what is dropped here. One that this member follows already is not held up.
 bool LineageKeeper::may_have_other_log(const raft::Message& message) const {
   using raft::MessageType;
   if (other_logs_.contains(message.from)) return true;
-  if (comparing_.contains(message.from) && !posting_.contains(message.from)) {
-    const bool is_of_leader = message.type == MessageType::kApp || message.type == MessageType::kHeartbeat;
-    if (message.type == MessageType::kSnap || (is_of_leader && parts_.consensus.leader() == base::kNoNode)) return true;
-  }
+  const bool is_of_leader = message.type == MessageType::kApp || message.type == MessageType::kHeartbeat;
+  if (is_of_leader && parts_.consensus.leader() == base::kNoNode && comparing_.contains(message.from)) return true;
   // Open connections were admitted under the old lineage.
   const auto other = has_left_lineage_ ? announced_.find(message.from) : announced_.end();
   return other != announced_.end() && datadir::are_in_conflict(lineage_, other->second);
@@ -194,12 +201,13 @@ bool LineageKeeper::may_log() {
 bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
   const Lineage other = datadir::parse_lineage(text);
   const bool is_member = membership_.find(from) != nullptr;
+  const bool is_first_contact = !announced_.contains(from);
   if (is_member || announced_.size() < kAnnouncedMax) announced_[from] = other;
   if (!datadir::are_in_conflict(lineage_, other)) {
     const std::string id = base::hex(from.value());
     if (other.is_known()) base::log::notice_end("history of " + id, "member " + id + " has this member's history now");
     if (!other.has_begun()) other_logs_.erase(from);  // It has started again without its data.
-    if (is_member && lineage_.has_begun() && other.has_begun()) compare_logs(*membership_.find(from));
+    if (is_first_contact) compare_logs(from);         // Its messages may be posted before a stream is open.
     return true;
   }
   log_other_lineage(from, other);

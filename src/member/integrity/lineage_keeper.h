@@ -5,8 +5,8 @@
 // member.
 //
 // A majority that was put back to earlier copies keeps its lineage, and may reach the same indexes and terms with other
-// entries. So the logs are compared when a member connects, and again before a diverged store is replaced. A member whose
-// entries differ from a majority's takes a lineage of its own.
+// entries. So the logs are compared at the first contact, when a stream opens, and before a snapshot or a repair replaces
+// the store. A member whose entries differ from a majority's takes a lineage of its own.
 //
 // Invariant: two members of one history do not stay in conflict. So a member that cannot be sure has no lineage, and older data
 // gets one only when every member has answered that it has none. Owner: core loop.
@@ -69,6 +69,10 @@ class LineageKeeper {
   void on_store_replaced();
   // Whether Raft messages may be exchanged with a member that names this lineage. Logs a refusal.
   bool admits(base::NodeId from, std::string_view text);
+  // Calls `done`, which may be null, once that member has answered or has failed to. It may do so before it returns.
+  void compare_logs(base::NodeId id, const std::function<void()>& done = nullptr);
+  // The same with all members, because only a majority shows another history. It waits for the sender alone.
+  void compare_before_snapshot(base::NodeId from, const std::function<void()>& done);
   // Whether a message of a member that was admitted may reach Raft.
   bool accepts(const raft::Message& message);
   // Runs `replace` once a majority has shown that this store may be replaced by theirs. Until then it logs why not.
@@ -115,7 +119,6 @@ class LineageKeeper {
   void judge_replacement(const Answers& answers, int64_t own_revision);
   std::string entries_query(base::Index first) const;
   std::optional<Answer> parse_answer(const base::Result<peer::Answer>& response) const;
-  void compare_logs(const cluster::Member& member);
   void end_comparison(base::NodeId id, const std::optional<Answer>& answer);
   // Of the last committed request in memory; below the log's first index if there is none.
   base::Index last_request_index() const;
@@ -135,12 +138,9 @@ class LineageKeeper {
   std::function<void()> replace_;      // null: not asked for
   bool is_round_due_ = false;          // scheduled or running
   bool keeps_store_ = false;
-  bool has_left_lineage_ = false;     // in this run
-  std::set<base::NodeId> comparing_;  // their logs, with ours
-  // Members to which no stream was open after the last comparison. Each message that they post starts another one, so holding
-  // their messages during it would drop them all.
-  std::set<base::NodeId> posting_;
-  std::map<base::NodeId, base::Index> other_logs_;      // where they differed when they last connected
+  bool has_left_lineage_ = false;                       // in this run
+  std::multiset<base::NodeId> comparing_;               // their logs, with ours
+  std::map<base::NodeId, base::Index> other_logs_;      // where they differed at the last comparison
   std::map<base::NodeId, datadir::Lineage> announced_;  // by each member, when it last connected
   OtherLineages other_lineages_;
   base::Duration pause_{0};

@@ -94,6 +94,7 @@ class RaftDriver final : public peer::Events {
     // --- as in peer::Events
     std::function<std::string()> lineage = [] { return std::string(); };
     std::function<bool(base::NodeId from, std::string_view lineage)> admits_lineage = [](auto, auto) { return true; };
+    std::function<void(base::NodeId from)> on_stream_opened = [](auto) {};
   };
 
   explicit RaftDriver(Parts parts);
@@ -152,6 +153,7 @@ class RaftDriver final : public peer::Events {
   void on_gone(base::NodeId id) override;
   std::string lineage() const override { return parts_.lineage(); }
   bool admits_lineage(base::NodeId from, std::string_view text) override { return parts_.admits_lineage(from, text); }
+  void on_stream_opened(base::NodeId id) override { parts_.on_stream_opened(id); }
   void on_self_removed() override;
   // Passes a snapshot message to Raft. Returns whether its database will be installed.
   base::Result<bool> step_snapshot(raft::Message message);

@@ -111,6 +111,11 @@ asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call,
   reception.reply->call = reception.call = std::move(call);
   reception.reply->headers = std::move(headers);
   Status status = co_await read_head(reception);
+  if (status.ok() && prepare_ != nullptr) {
+    const auto wake = std::make_shared<net::Wake>(loop_);
+    prepare_(reception.message.from, [wake] { wake->notify(); });
+    co_await wake->wait();
+  }
   if (status.ok()) {
     peer::Metrics& metrics = transport_.metrics();
     const std::string from = base::hex(reception.message.from.value());

@@ -33,6 +33,9 @@ class SnapshotReceiver {
 
   // Runs on the helper thread if a snapshot does not fit on the disk, and returns whether it has freed any space.
   void set_make_room(std::function<bool()> make_room) { make_room_ = std::move(make_room); }
+  // Runs before each database is received, which waits until it calls `done`.
+  using Prepare = std::function<void(base::NodeId from, std::function<void()> done)>;
+  void set_prepare(Prepare prepare) { prepare_ = std::move(prepare); }
   // `headers` are added to the response.
   void receive(std::shared_ptr<rpc::HttpCall> call, rpc::Metadata headers);
   bool is_receiving() const { return gate_.inside() > 0; }
@@ -54,6 +57,7 @@ class SnapshotReceiver {
   const Step step_;
   const std::function<uint64_t()> store_bytes_;
   std::function<bool()> make_room_;
+  Prepare prepare_;
   net::Gate gate_;
   uint64_t received_ = 0;  // numbers temporary files
 };

@@ -2,9 +2,11 @@
 """Members with the same ids but different histories leave each other's data alone, and those of one history find together."""
 
 import json
+import re
 import shutil
 import subprocess
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
@@ -12,6 +14,7 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import config_file_flag, utl
 from harness.lineages import TWO_HISTORIES, findings_at, lineage_of, restore, start_together, wait_for_one_lineage, wipe
+from harness.sidecar import put_sidecars_before
 from harness.store_damage import SMALL_LOG, contents, copy_over, fill, put, stop, wait_for_line, wait_until_repaired
 from harness.zones import Relay
 
@@ -114,6 +117,26 @@ class PlainFlags(LineageCase):
             third.launch()
             for i in range(60):
                 wait_until("a put", lambda: put(rolled_back[0], b"new%d" % i, b"history"))
+            self.check_third_waits(cluster, data)
+
+    def test_a_connected_third_member_compares_again_before_a_snapshot(self):
+        cluster = Cluster(harness.STEADY_3S, *SMALL_LOG)
+        sidecars = put_sidecars_before(cluster, self.addCleanup)
+        with cluster:
+            data = self.roll_back_two(cluster)
+            third, *rolled_back = cluster.members
+            # The comparisons at its connection find nothing, as if the majority had not reached its entries yet.
+            for member, sidecar in sidecars.items():
+                sidecar.answer(503, "/raft/snapshot" if member is third else "/members/lineage")
+            start_together(*rolled_back)
+            for i in range(60):
+                wait_until("a put", lambda i=i: put(rolled_back[0], b"new%d" % i, b"history"))
+            wait_for_line(third.launch(), "elected leader")
+            time.sleep(0.5)
+            for member in (*rolled_back, third):
+                sidecars[member].status = None  # heal() would cut the streams.
+            wait_until("a verdict or a snapshot", lambda: re.search("other log entries|applied snapshot", third.log.text()), 60)
+            self.assertNotIn("applied snapshot", third.log.text())
             self.check_third_waits(cluster, data)
 
     def test_a_third_member_that_stopped_at_a_snapshot_of_its_log_compares_its_files(self):
