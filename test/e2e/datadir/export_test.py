@@ -12,7 +12,7 @@ from harness.database_file import database_of, wait_for_bytes
 from harness.etcdutl import utl
 from harness.lineages import restore
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, doctor, next_start,
+from harness.store_damage import (DAMAGES, contents, copy_over, damage_value, doctor, next_start,
                                   put, rot_database, segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
 
 # Incompressible, and enough for several blocks of a table.

@@ -128,6 +128,11 @@ class PlainFlags(LineageCase):
             # The comparisons at its connection find nothing, as if the majority had not reached its entries yet.
             for member, sidecar in sidecars.items():
                 sidecar.answer(503, "/raft/snapshot" if member is third else "/members/lineage")
+            # Each start raises the term. With a higher one, the third member would depose their leader.
+            for _ in range(3):
+                start_together(*rolled_back)
+                for member in rolled_back:
+                    member.stop()
             start_together(*rolled_back)
             for i in range(60):
                 wait_until("a put", lambda i=i: put(rolled_back[0], b"new%d" % i, b"history"))
