@@ -12,7 +12,7 @@
 
 namespace recovery {
 
-// REQUIRES: the store in `store_dir`, which is created if it is missing, ends at entries.start().
+// REQUIRES: the store in `store_dir` ends at entries.start().
 base::Status catch_up_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, uint64_t cluster_id,
                             const std::string& store_dir, const datadir::OlderEntries& entries);
 

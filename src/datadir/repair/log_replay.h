@@ -1,5 +1,5 @@
 // The entries between a store and the newest snapshot of its log. A repair needs them when the store that it could get is
-// behind: its recent writes were taken back, the only sound peer lags, or the whole log is applied again. They may be many
+// behind: its recent writes were taken back, the only sound peer lags, or member/snap/db is old. They may be many
 // times the memory limit, so they are read twice and never collected. Takes no lock, changes nothing. Blocking.
 #pragma once
 
