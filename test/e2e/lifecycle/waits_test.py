@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A member that refuses clients serves again or exits once the cause is gone. src/lifecycle/start/waits.md lists the states."""
+"""A member that refuses clients serves again or exits once the cause is gone. src/lifecycle/waits.md lists the states."""
 
 import shutil
 import subprocess
