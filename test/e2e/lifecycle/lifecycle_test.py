@@ -17,6 +17,7 @@ from harness.faulty_disk import FaultyDisk
 from harness.lineages import TWO_HISTORIES
 from harness.store_damage import (
     DAMAGES,
+    NO_EXPORT,
     WAITING,
     contents,
     damage_end_of_log,
@@ -79,7 +80,7 @@ class Lifecycle(unittest.TestCase):
 
     def test_a_client_read_finds_the_damage(self):
         """The read cannot return an error, so its handler is unwound. A network thread passes calls on in batches."""
-        with Cluster() as cluster:
+        with Cluster(NO_EXPORT) as cluster:
             data = fill(cluster)
             for threads, member in enumerate(cluster.followers()):
                 stop(member)
@@ -202,7 +203,7 @@ class Lifecycle(unittest.TestCase):
             self.assertEqual([path.name[-1] for path in copies_of(member)], ["1", "2", "3"])
 
     def test_after_a_forced_start_a_survivor_joins_and_repairs_work(self):
-        with Cluster(AUTO, "--scrub-interval=500ms") as cluster:
+        with Cluster(AUTO, NO_EXPORT, "--scrub-interval=500ms") as cluster:
             data = fill(cluster)
             forced, survivor, lost = cluster.members
             wait_until_idle(forced)  # A forced start drops the entries that its files do not show as committed.

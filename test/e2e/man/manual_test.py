@@ -102,8 +102,7 @@ class Manual(ManualCase):
         self.put("/config/a", "old" * 2000)
         self.put("/config/b")
         self.hosts[1].stop()
-        overwrite(self.hosts[1].folder / "data/member/wal", b"old" * 600, "*.wal")  # The log would have the value.
-        self.start_alone()
+        self.start_alone(["ETCD_DB_FILE_INTERVAL=0"])  # That file would have the value.
         overwrite(self.hosts[1].folder / "data/member/store", b"old" * 600, "*.values")
         self.assertIn("this member cannot read key", self.attempt("etcdctl --command-timeout 1s get /config/a").stderr)
         self.wait_for_advice("#a-value-is-damaged")

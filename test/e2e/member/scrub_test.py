@@ -11,6 +11,7 @@ import harness
 from harness import STEADY_5S, Cluster, Member, wait_until
 from harness.saved_index import KEYS, count, flip_a_byte, index_files, put, transact
 from harness.store_damage import (
+    NO_EXPORT,
     SMALL_LOG,
     contents,
     damage_value,
@@ -108,6 +109,9 @@ class WithSavedIndex(unittest.TestCase):
         member = self.copy(FREQUENT_SCRUB)
         alter(member, "k00005", "--garble")
         self.assertIn("is malformed", wait_for_line(member.launch(), "the store is damaged"))
+        # Its database file was written from that store, and would bring the row back.
+        self.assertTrue(wait_for_full_pass(member))
+        self.assertNotIn("restarting for a repair", member.log.text())
 
 
 class Others(unittest.TestCase):
@@ -125,7 +129,7 @@ class Others(unittest.TestCase):
             cluster.wait_for_equal_hashes()
 
     def test_a_member_that_cannot_repair_its_store_reports_it_and_serves_the_rest(self):
-        for size, flags in ((1, []), (3, ["--self-repair=false"])):
+        for size, flags in ((1, [NO_EXPORT]), (3, ["--self-repair=false"])):
             with self.subTest(size), Cluster(FREQUENT_SCRUB, *flags, size=size) as cluster:
                 data = fill(cluster)
                 member = cluster.members[0]

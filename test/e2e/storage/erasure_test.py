@@ -193,7 +193,7 @@ class OneMember(ErasureCase):
                                           stderr=subprocess.PIPE, text=True)
                 wait_until("the repair", (member.data_dir / "member/repairs.json").exists)
                 wait_until("the finding to end", lambda: ("damaged", member.name) not in doctor(member))
-            self.assertIn("the store is damaged", defrag.communicate()[1])
+            self.assertRegex(defrag.communicate()[1], "the store is damaged|damaged value")
             defrag_online(member)
             self.check_is_erased(member, secrets)
 

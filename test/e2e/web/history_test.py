@@ -10,7 +10,7 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.auth_client import User, enable
 from harness.certificates import Authority
-from harness.store_damage import damage_value, fill, wait_until_repaired
+from harness.store_damage import NO_EXPORT, damage_value, fill, wait_until_repaired
 
 CONSOLE = {"X-Etcd-Console": "1"}
 
@@ -80,7 +80,7 @@ class ThreeMembers(unittest.TestCase):
             wait_until("a failure in the load", load_has_failures)
 
     def test_the_history_survives_a_repair(self):
-        with Cluster() as cluster:
+        with Cluster(NO_EXPORT) as cluster:
             data = fill(cluster)
             member = cluster.members[0]
             wait_until("the writes", lambda: total(history(member)[0]["m0"], "writes") >= len(data))
