@@ -166,7 +166,6 @@ void Background::create_repair(const datadir::DataDir& data) {
       .keys = *parts_.store,
       .store = data.store,
       .saved_index = [this] { return parts_.driver->saved(); },
-      .snapshot_index = [this] { return parts_.driver->snapshot_index(); },
       .has_room_for_copy = [this] { return quota->disk().has_room_for_copy(parts_.db_size_in_use_bytes()); },
       .rewrite_database = [this] { return database->on_damaged(); },
       .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index.get()),

@@ -21,7 +21,8 @@ using base::Result;
 using base::Status;
 
 // LevelDB's own logs hold the writes that are not in a table yet. A copy of what is cut off stays in member/recent.set-aside-N.
-Status cut_recent_writes(io::Disk& disk, const std::string& member_dir) {
+// Returns whether it has cut anything.
+Result<bool> cut_recent_writes(io::Disk& disk, const std::string& member_dir) {
   const std::string store = cluster::Paths{member_dir}.store(), copies = cluster::Paths{member_dir}.recent_writes();
   Result<std::vector<std::string>> names = disk.list(store);
   if (!names.ok()) return names.status();
@@ -40,19 +41,20 @@ Status cut_recent_writes(io::Disk& disk, const std::string& member_dir) {
     if (copied.ok()) copied = io::write_file_durably(disk, io::join(copies, name), *bytes);
     if (!copied.ok()) return copied;
   }
-  if (kept.empty()) return {Code::kFailedPrecondition, "no recent write of the store is damaged"};
+  if (kept.empty()) return false;
   if (Status aside = set_aside(disk, copies).status(); !aside.ok()) return aside;
   prune_set_aside(disk, copies);
   // The newest first, so that a kill leaves no gap. Each is replaced, because a trial cannot copy a file with a bad block.
   for (auto file = kept.rbegin(); file != kept.rend(); ++file) {
     if (Status done = io::write_file_durably(disk, file->first, file->second); !done.ok()) return done;
   }
-  return {};
+  return true;
 }
 
 // Changes the store on `store_disk`, and only reads `disk`.
 Result<EarlierStore> cut_and_open(const cluster::Config& config, io::Disk& disk, io::Disk& store_disk) {
-  if (Status cut = cut_recent_writes(store_disk, config.member_dir()); !cut.ok()) return cut;
+  const Result<bool> was_cut = cut_recent_writes(store_disk, config.member_dir());
+  if (!was_cut.ok()) return was_cut.status();
   FoundStore store{.kind = FoundStore::Kind::kOurs, .path = config.paths().store()};
   const auto engine = storage::LevelDbEngine::open(store_disk, store.path, store_options(config));
   Result<StoreHead> head = engine.ok() ? read_store_head(**engine) : engine.status();
@@ -65,6 +67,7 @@ Result<EarlierStore> cut_and_open(const cluster::Config& config, io::Disk& disk,
   if (!read.ok()) return read.status();
   const storage::WalContents& log = read->contents;
   const Status fit = check_log_of_store(disk, config, store, log.start, log);
+  if (fit.ok() && !*was_cut) return Status(Code::kFailedPrecondition, "no recent write of the store is damaged");
   if (fit.ok()) return EarlierStore{store.head.index, std::nullopt};
   if (store.head.index >= log.start.index) return fit;
   Result<OlderEntries> older = OlderEntries::find(disk, wal_dir, store.head.index, log.start);

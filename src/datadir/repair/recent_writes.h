@@ -17,7 +17,8 @@ struct EarlierStore {
 };
 
 // For a closed member. Changes nothing unless the result opens and the log continues it. kFailedPrecondition: no recent write
-// is damaged. REQUIRES: the survey has found the log sound, because what is taken back may be the only sign that it is short.
+// is damaged or missing. REQUIRES: the survey has found the log sound, because what is taken back may be the only sign that it
+// is short.
 base::Result<EarlierStore> take_back_recent_writes(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace datadir

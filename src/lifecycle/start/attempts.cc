@@ -20,11 +20,12 @@ void record_try(const action::ReplaceStore& tried, const event::StoreNotReplaced
     repair.spent += tried.pause + failed.took;
     repair.needs_leader = repair.needs_leader || failed.result.outcome == Outcome::kNoSnapshot;
   }
+  const bool is_local = failed.result.outcome == Outcome::kLocalFault;
+  if (is_local) repair.local_fault = failed.result.error;
   attempts.state = repair;
   if (!attempts.start.damage) attempts.read_errors.lasted += tried.pause + failed.took;
   if (can_serve(attempts)) return;
   // One that fails late, as on a full disk, has cost a peer a whole snapshot.
-  const bool is_local = failed.result.outcome == Outcome::kLocalFault;
   datadir::FailedRepairs& costs = attempts.failed_repairs;
   if (asked_peers || is_local) costs = {.cost = failed.took, .local_faults = costs.local_faults + (is_local ? 1 : 0)};
 }

@@ -26,6 +26,7 @@ struct Attempts {
     size_t peer_tries = 0;
     base::Duration spent{0};    // on those, with their pauses
     bool needs_leader = false;  // a peer runs but gives no snapshot, so a Go leader must send one
+    base::Status local_fault;   // the last one of its tries
   };
   // The member has closed for a reason that needs an action before the start begins again. Damaged: it has diverged.
   using Closed = std::variant<event::Damaged, event::FilesLost, event::Removed>;

@@ -205,8 +205,8 @@ class Planner {
     if (may_use_own_files(error)) {
       const bool has_file = store_.database == DatabaseRole::kExport;
       if (has_file && is_untried(RepairSource::kDatabaseFile)) return replace_store(RepairSource::kDatabaseFile, error);
-      if (!store_.error.ok() && is_untried(RepairSource::kRecentWrites))
-        return replace_store(RepairSource::kRecentWrites, error);
+      const bool lacks_writes = !store_.error.ok() || (store_.kind == StoreKind::kOurs && store_.head.index < log_.start);
+      if (lacks_writes && is_untried(RepairSource::kRecentWrites)) return replace_store(RepairSource::kRecentWrites, error);
     }
     // A forced start says that the peers are gone.
     if (log_.peers.empty() || config_.force_new_cluster) return std::nullopt;
@@ -262,7 +262,12 @@ class Planner {
     return can_serve() || (start_.damage && start_.damage->was_open && attempts_.stops_by_damage == 1);
   }
 
-  static Action refuse_for_lack_of_source(const Status& error) {
+  Action refuse_for_lack_of_source(const Status& error) const {
+    if (repair_ != nullptr && !repair_->local_fault.ok()) {
+      const std::string text = datadir::cause_of(error) + "; its repair has failed: " + datadir::cause_of(repair_->local_fault);
+      return refuse(
+          {repair_->local_fault.code(), text + "; free space for another copy of the store or fix the disk, and start again"});
+    }
     const std::string text = datadir::cause_of(error) + "; " + std::string(storage::kRecoveryAdvice);
     return action::Refuse{{Status(error.code(), text, error.cause())}, /*lacks_source=*/true};
   }

@@ -29,7 +29,7 @@ using recovery::RepairResult;
 
 std::string advice_after(RepairResult::Outcome outcome) {
   if (outcome == RepairResult::Outcome::kLocalFault)
-    return "give this member's disk room for two more copies of the store, or fix it";
+    return "the fault is in this member's own disk: give it room for two more copies of the store, or fix it";
   if (outcome == RepairResult::Outcome::kOtherCluster) {
     return "if the cluster was restored without this member, its data is of another history: move the data directory away, and "
            "add the member to the restored cluster";
@@ -143,7 +143,7 @@ void Repair::finish_attempt(recovery::RepairSource source, const RepairResult& r
   if (result.ok()) return standby_.finish(event::Done());
   if (source != recovery::RepairSource::kPeers) {
     const char* const name = source == recovery::RepairSource::kDatabaseFile ? datadir::kExportSource : datadir::kOwnLogSource;
-    base::log::warn(kRepairFailed, {{"source", name}, {"error", datadir::cause_of(result.error)}});
+    base::log::warn("cannot use this source for the repair", {{"source", name}, {"error", datadir::cause_of(result.error)}});
     return standby_.finish(event::StoreNotReplaced{result, took});
   }
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) {
@@ -152,8 +152,7 @@ void Repair::finish_attempt(recovery::RepairSource source, const RepairResult& r
   }
   const bool is_removed = result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto();
   if (!is_removed && std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
-    const bool is_local = result.outcome == RepairResult::Outcome::kLocalFault;
-    base::log::warn(is_local ? kRepairFailed : "waiting for a healthy member to repair the store from",
+    base::log::warn("waiting for a healthy member to repair the store from",
                     {{"cause", plan_.cause}, {"error", result.error}, {"advice", advice_after(result.outcome)}});
   }
   context_.probes.set_outage(outage());

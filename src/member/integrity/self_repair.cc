@@ -9,6 +9,7 @@
 #include "base/read_time.h"
 #include "datadir/data_dir.h"
 #include "datadir/repair/damaged_values.h"
+#include "datadir/repair/log_replay.h"
 #include "datadir/repair/reached_index.h"
 #include "member/integrity/peer_hash.h"
 #include "member/metrics.h"
@@ -28,6 +29,14 @@ constexpr base::Duration kDonorPauseMin = std::chrono::seconds(1), kDonorPauseMa
 constexpr base::Duration kDonorHashTimeout = std::chrono::seconds(5);  // plus the time to read the store
 constexpr uint64_t kRewrittenRangeBytes = 64u << 20;  // of the values after a damaged one, which may share its block
 constexpr std::string_view kStoreDamageState = "store damage";
+
+// The file stops following a store that it cannot read.
+bool log_reaches_database(io::Disk& disk, const cluster::Config& config) {
+  const base::Index index = datadir::exported_index(disk, config.member_dir());
+  const base::Result<storage::WalSnapshot> snapshot = storage::Wal::newest_snapshot(disk, config.effective_wal_dir());
+  return snapshot.ok() &&
+         (index >= snapshot->index || datadir::OlderEntries::find(disk, config.effective_wal_dir(), index, *snapshot).ok());
+}
 
 }  // namespace
 
@@ -174,17 +183,13 @@ bool SelfRepair::wants_source() const {
 }
 
 void SelfRepair::check_database(const std::shared_ptr<DatabaseCheck>& check, base::Instant began) {
-  const auto index = std::make_shared<base::Result<base::Index>>(base::Index(0));
-  const auto step = [check, index, &disk = environment_.files, dir = config_.member_dir()] {
-    const base::Status read = check->step().status();
-    if (!read.ok()) *index = read;
-    if (check->file_bytes() > 0) *index = datadir::exported_index(disk, dir);
+  const auto is_usable = std::make_shared<bool>(true);
+  const auto step = [check, is_usable, &disk = environment_.files, &config = config_] {
+    *is_usable = check->step().ok() && (!check->done() || (check->file_bytes() > 0 && log_reaches_database(disk, config)));
   };
-  scrub_worker(environment_).submit(step, [this, check, index, began] {
+  scrub_worker(environment_).submit(step, [this, check, is_usable, began] {
     if (is_ending_) return;
-    if (index->ok() && !check->done()) return check_database(check, began);
-    // A file that has stopped following the damaged store is of use until the log takes its next snapshot.
-    on_source_checked(membership_.self(), began, check->file_bytes() > 0 && **index >= parts_.snapshot_index());
+    *is_usable && !check->done() ? check_database(check, began) : on_source_checked(membership_.self(), began, *is_usable);
   });
 }
 

@@ -46,11 +46,10 @@ class SelfRepair {
     const cluster::Membership& membership;
     const Alarms& alarms;
     const mvcc::Store& keys;
-    storage::LevelDbEngine* store;                // null if the engine has no files
-    std::function<base::Index()> saved_index;     // the log is written up to here
-    std::function<base::Index()> snapshot_index;  // of the log's newest snapshot
-    std::function<bool()> has_room_for_copy;      // of the store
-    std::function<bool()> rewrite_database;       // false: that is under way already, or the member keeps no file
+    storage::LevelDbEngine* store;             // null if the engine has no files
+    std::function<base::Index()> saved_index;  // the log is written up to here
+    std::function<bool()> has_room_for_copy;   // of the store
+    std::function<bool()> rewrite_database;    // false: that is under way already, or the member keeps no file
     std::function<void(uint32_t file, const base::Status& damage)> rebuild_index;
     std::function<void(base::Index)> take_snapshot;  // once that entry is durable
     std::function<void(std::function<void()> done)> restart_wal;

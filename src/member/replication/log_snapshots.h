@@ -40,7 +40,6 @@ class LogSnapshots {
   // `index`: that of the snapshot which the WAL starts from.
   LogSnapshots(Parts parts, base::Index index);
 
-  base::Index index() const { return index_; }
   // The engine durably holds everything up to `index`.
   void set_durable(base::Index index, base::Term term) {
     durable_ = index;

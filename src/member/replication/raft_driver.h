@@ -197,8 +197,6 @@ class RaftDriver final : public peer::Events {
   void on_wal_unreadable() const { parts_.on_wal_unreadable(); }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
   void on_durable(base::Index index, base::Term term);
-  // Of the log's newest snapshot.
-  base::Index snapshot_index() const { return snapshots_->index(); }
   // Takes a snapshot as soon as `index` is durable. After a downgrade, the older etcd cannot replay that entry.
   void force_snapshot(base::Index index) { snapshots_->force(index); }
   // For a short disk: releases and purges old WAL segments without waiting for the next regular snapshot.

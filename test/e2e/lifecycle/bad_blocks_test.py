@@ -208,6 +208,34 @@ class OneMember(unittest.TestCase):
         self.assertEqual(repairs_of(member), ["member/snap/db"])
         self.check_goes_on()
 
+    def test_a_value_that_the_database_file_has_not_got_yet(self):
+        member = self.start(*SMALL_LOG)
+        member.stop()
+        database = member.data_dir / "member/snap/db"
+        earlier = shutil.copy(database, member.root)
+        member.start()
+        for number in range(25):  # The log takes snapshots after the earlier file.
+            self.data[b"new%d" % number] = b"[%d]" % number * 1000
+            self.assertTrue(put(member, b"new%d" % number, self.data[b"new%d" % number]))
+        member.stop()
+        shutil.copy(earlier, database)
+        damage_value(member, self.data[b"new5"])
+        self.assertEqual(wait_until_repaired(member.launch())["source"], "member/snap/db")
+        self.check_goes_on()
+
+    def test_a_full_disk_is_named_as_the_reason(self):
+        member = self.start()
+        member.stop()
+        DAMAGES["short manifest"](member)
+        disk = faulty_disk.FaultyDisk(member.root)
+        member.environment = disk.environment
+        disk.set_full(True)
+        self.assertEqual(member.launch().wait(), 1)
+        self.assertRegex(member.log.lines[-1], "no space left on device.*free space")
+        disk.set_full(False)
+        member.start()
+        self.check_goes_on()
+
     def test_a_running_member_closes_for_its_database_file(self):
         member = self.start("--scrub-interval=1s")
         member.stop()

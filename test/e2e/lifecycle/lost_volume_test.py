@@ -9,6 +9,7 @@ import harness
 from harness import Cluster, faulty_disk, wait_until
 from harness.store_damage import (
     SMALL_LOG,
+    WAITING,
     contents,
     fill,
     repairs_of,
@@ -64,7 +65,7 @@ class LostVolume(unittest.TestCase):
         disk = faulty_disk.FaultyDisk(member.data_dir)
         member.environment = disk.environment
         disk.set_control(faulty_disk.FULL, 1)
-        self.assertIn("room for", wait_for_line(member.launch(), "cannot repair the store"))
+        self.assertIn("room for", wait_for_line(member.launch(), WAITING))
         began = time.monotonic()
         time.sleep(4)
         fetches = member.log.text().count(FETCHES)
