@@ -308,6 +308,8 @@ struct Candidates {
 
 // A remedy for a store that is ahead of a log which is not damaged; empty if there is none.
 std::string advice_for_copy(io::Disk& disk, const cluster::Config& config, const FoundStore& store) {
+  if (store.is_sealed)
+    return "; if an earlier copy of the log and the store was put back on purpose, move " + store.path + " away";
   if (store.kind == FoundStore::Kind::kDatabase) {
     return "; if Go etcd was killed just after it received a snapshot, start it once more";
   }
@@ -372,11 +374,7 @@ class StoreFinder {
     if (!database_.ok()) return beside_unreadable_database(log);
 
     const Candidates candidates{disk_, config_, log, open_store_, ours_, *database_, is_ahead, is_export_};
-    // The only voter goes on from its latest data, also if a copy has caught its log earlier (repair/log_repair.h).
-    if (is_ahead && is_export_ && database_->is_sealed && database_->head.members.size() == 1 &&
-        database_->head.index > log.start.index + log.entries.size() && !is_foreign_export(disk_, config_)) {
-      return std::move(database_);
-    }
+    if (is_ahead && shows_short_log(log)) return std::move(database_);
     // An export replaces a store that cannot be opened only in a repair.
     const Result<bool> uses_database =
         is_export_ && database_->is_sealed && !is_store_open() ? false : candidates.prefers_database();
@@ -401,6 +399,14 @@ class StoreFinder {
                       {{"ignored", database_->path}, {"used", ours_->path}});
     }
     return std::move(ours_);
+  }
+
+  // The log has lost its end, or a copy has caught it earlier than the export: repair/log_repair.h decides what follows. Beside
+  // the whole log of a member that has stopped, a later export is left from before a copy was put back.
+  bool shows_short_log(const storage::WalContents& log) const {
+    if (!is_export_ || !database_->is_sealed || database_->head.index <= log.start.index + log.entries.size()) return false;
+    const Result<bool> has_stopped = MemberDatabase(disk_, config_.member_dir()).is_final();
+    return has_stopped.ok() && (!*has_stopped || log.cut_bytes > 0) && !is_foreign_export(disk_, config_);
   }
 
   Result<FoundStore> beside_unreadable_database(const storage::WalContents& log) {

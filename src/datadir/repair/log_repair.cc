@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <format>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -21,6 +22,7 @@
 #include "datadir/repair/reached_index.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
+#include "datadir/store_replacement.h"
 #include "etcdserver.pb.h"
 #include "io/overlay_disk.h"
 #include "storage/backend.h"
@@ -82,6 +84,11 @@ Status check_evidence(const Tail& tail, const StoreHead& store) {
   return {};
 }
 
+struct EarlyEnd {
+  Index last;     // of the log
+  Index reached;  // by the member, as its other files show
+};
+
 class LogRepair {
  public:
   LogRepair(const cluster::Config& config, io::Disk& disk, const Survey& found) : config_(config), disk_(disk), found_(found) {}
@@ -115,14 +122,18 @@ class LogRepair {
     storage::WalBatch batch;
     log->encode_restart(entries, {snapshot_.index, snapshot_.term, snapshot_.conf_state}, state, &batch);
     if (done = log->write(batch); done.ok()) set_old_segments_aside(disk_, wal_dir_);
-    return done;
+    if (!done.ok() || !uses_file_) return done;
+    // The next start then imports the file. The store would contradict the new log.
+    const Result<std::string> aside = replace_store(config_, disk_, OldStore::kDamaged, NewStore::kNone);
+    if (aside.ok()) prune_set_aside(disk_, config_.paths().store());
+    return aside.status();
   }
 
   NodeId self() const { return NodeId(identity_.nodeid()); }
   Index applied() const { return snapshot_.index; }
-  const char* source() const { return source_; }
-  // nullopt: the log reaches applied().
-  std::optional<Index> early_end() const { return early_end_; }
+  const char* source() const { return uses_file_ ? kExportSource : kOwnStoreSource; }
+  Index last_kept() const { return tail_.last(); }
+  const std::optional<EarlyEnd>& early_end() const { return early_end_; }
 
  private:
   // The log is about to be given up as a second copy, so all of the store must be readable.
@@ -140,9 +151,8 @@ class LogRepair {
     return read.ok() ? describe_snapshot(**engine, *head) : read;
   }
 
-  // The next start finds the store damaged or behind the new log, and imports the file.
   Status examine_database_file() {
-    source_ = kExportSource;
+    uses_file_ = true;
     const std::string path = config_.paths().database();
     const Result<bool> is_sealed = storage::bolt::is_sealed(disk_, path);
     if (!is_sealed.ok() || !*is_sealed) return not_repairable("there is no sound store");  // Go etcd has no checksums.
@@ -151,7 +161,6 @@ class LogRepair {
     if (!head.ok()) return head.status();
     const Index reached = std::max(index_in_remains(disk_, config_.member_dir()), found_.store.head.index);
     if (Status evident = read_log(*head, reached); !evident.ok()) return evident;
-    if (!early_end_ && is_foreign_export(disk_, config_)) return not_repairable(path + " is of another history");
     return describe_snapshot(**file, *head);
   }
 
@@ -165,26 +174,33 @@ class LogRepair {
     Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, requested, wal_options(config_), extra_bytes);
     if (!tail.ok()) return tail.status();
     tail_ = std::move(*tail);
-    if (Status evident = check_evidence(tail_, head); !evident.ok() && !read_short_log(head)) return evident;
-    return check_log_reaches(reached, tail_.last(), wal_dir_);
+    const Status continues = check_evidence(tail_, head);
+    const Status reaches = check_log_reaches(reached, continues.ok() ? tail_.last() : head.index, wal_dir_);
+    if (continues.ok() && reaches.ok()) return {};
+    const Status refusal = continues.ok() ? reaches : continues;
+    // Without the probe, Go etcd has written the end of this log, and the store may be left from before that.
+    const Result<bool> has_stopped = MemberDatabase(disk_, config_.member_dir()).is_final();
+    const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir_, wal_options(config_));
+    if (!has_stopped.ok() || !read.ok() || read->contents.is_shortened) return refusal;
+    const storage::WalContents& log = read->contents;
+    const bool may_be_torn_copy = uses_file_ && !*has_stopped && log.cut_bytes == 0;
+    if (!reaches.ok() && !may_be_torn_copy) return reaches;
+    const Index last = log.start.index + log.entries.size();
+    if (!continues.ok()) {
+      if (last >= head.index || (log.entries.empty() ? log.start.term : log.entries.back().term) > head.term) return refusal;
+      const storage::HardState state = log.state.term < head.term ? storage::HardState{head.term} : log.state;
+      tail_ = {
+          .metadata = log.metadata, .state = state, .before = head.index, .end = {read->segments.back().sequence, read->crc}};
+    }
+    early_end_ = EarlyEnd{last, std::max(reached, head.index)};
+    return {};
   }
 
-  // Whether the log is sound, ends before `head`, and is of the same history as far as the files show.
-  bool read_short_log(const StoreHead& head) {
-    const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir_, wal_options(config_));
-    if (!read.ok()) return false;
-    const storage::WalContents& log = read->contents;
-    const Index last = log.start.index + log.entries.size();
-    const base::Term last_term = log.entries.empty() ? log.start.term : log.entries.back().term;
-    // Without the probe, Go etcd has written the end of this log, and the store may be left from before that.
-    if (last >= head.index || last_term > head.term || !disk_.stat(config_.paths().probe()).ok()) return false;
-    if (is_foreign_export(disk_, config_)) return false;
-    storage::HardState state = log.state;
-    if (state.term < head.term) state = {head.term, base::kNoNode, {}};
-    tail_ = {
-        .metadata = log.metadata, .state = state, .before = head.index, .end = {read->segments.back().sequence, read->crc}};
-    early_end_ = last;
-    return true;
+  bool is_only_voter(const cluster::Membership& membership, Index applied) const {
+    const auto may_add_voter = [applied](const storage::WalEntry& entry) {
+      return entry.index > applied && entry.type == storage::kEntryConfChange;
+    };
+    return membership.conf_state().voters == std::vector{self()} && std::ranges::none_of(tail_.entries, may_add_voter);
   }
 
   Status describe_snapshot(storage::Engine& engine, const StoreHead& head) {
@@ -197,7 +213,10 @@ class LogRepair {
     cluster::Membership membership(rows, self(), identity_.clusterid(), 0);
     if (Status read = membership.recover(); !read.ok()) return read;
     if (membership.find(self()) == nullptr) return not_repairable("the store does not list this member");
-    if (early_end_ && membership.conf_state().voters != std::vector{self()}) {
+    if ((early_end_ || uses_file_) && is_foreign_export(disk_, config_)) {
+      return not_repairable("the store and member/snap/db are of different histories");
+    }
+    if (early_end_ && !is_only_voter(membership, head.index)) {
       return not_repairable("the log ends before the store, and other voters may count on an entry or a vote that is lost");
     }
     snapshot_ = {head.index, head.term, membership.conf_state(), cluster::v2_store_json(membership)};
@@ -209,9 +228,9 @@ class LogRepair {
   const Survey& found_;
   const std::string wal_dir_ = config_.effective_wal_dir();
   std::unique_ptr<io::File> lock_;  // of the store
-  const char* source_ = kOwnStoreSource;
+  bool uses_file_ = false;
   Tail tail_;
-  std::optional<Index> early_end_;
+  std::optional<EarlyEnd> early_end_;
   etcdserverpb::Metadata identity_;
   storage::SnapFile snapshot_;
 };
@@ -220,24 +239,29 @@ class LogRepair {
 
 Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const Survey& found,
                   const WaitForLock& wait) {
-  const std::string cause = cause_of(found.log.error);
   const base::Instant began = clock.now();
   LogRepair repair(config, disk, found);
   Status done = repair.examine(wait);
   if (done.ok()) done = repair.restart_log();
   if (!done.ok()) return done;
   const base::Duration took = clock.now() - began;
+  const std::optional<EarlyEnd>& early = repair.early_end();
+  const std::string cause = early ? std::format("the log ended at entry {}, but the member had applied entry {}",
+                                                early->last.value(), early->reached.value())
+                                  : cause_of(found.log.error);
   PastRepairs past = found.marks.repairs;
   past.add({clock.unix_ns() / 1'000'000, took / std::chrono::milliseconds(1), cause, repair.source()});
   if (const Status saved = save_past_repairs(disk, config.member_dir(), past); !saved.ok()) {
     base::log::warn("cannot record the repair", {{"error", saved}});
   }
-  if (const std::optional<Index> last = repair.early_end()) {
-    base::log::warn("the log ends before the member's data, as in a copy of a running member; a new log continues that data",
-                    {{"last-index", last->value()},
-                     {"applied-index", repair.applied().value()},
-                     {"source", repair.source()},
-                     base::log::shown()});
+  if (early) {
+    base::log::warn(
+        "the log ends before the member's data, as in a copy of a running member; any later write is lost",
+        {{"last-index", early->last.value()},
+         {"reached-index", early->reached.value()},
+         {"kept-index", repair.last_kept().value()},
+         {"advice", "if an earlier copy was put back on purpose, move the whole directory away, and put it back again"},
+         base::log::shown()});
   }
   base::log::warn("repaired the log", {{"local-member-id", base::hex(repair.self().value())},
                                        {"cause", cause},

@@ -4,8 +4,10 @@
 // hard state, and entries from A + 1 or earlier up to A or later. That state is the newest, so no vote is lost. An entry
 // replaces all from its index on, so no entry after A is lost. Those up to A are committed, and the data stands for them.
 //
-// The only voter also goes on if its log is sound but ends before A, as in a copy that was made while it ran. It has promised
-// nothing to another voter. Either way, no other file may show that the member had applied an entry that is now lost.
+// No other file may show that the member had applied a later entry than the log and that data have.
+//
+// The only voter has promised nothing to another, so it also goes on from a copy that was made while it ran: its log may end
+// before A, and a store that the copy has torn may show later entries than a log which ends with a whole record.
 //
 // The log then goes on in one new segment, with a snapshot at A. A kill before that segment has its name changes nothing, and
 // afterwards no start reads the older ones.

@@ -29,7 +29,7 @@ class Prediction final : public Shell {
   void announce(const Action& action) override {
     const base::Status& log_repair = life_.attempts().start.log_repair_error;
     if (std::exchange(is_restarting_log_, std::holds_alternative<action::RestartLog>(action))) {
-      steps_.push_back(log_repair.ok() ? "repairs the log from the store, and nothing is lost"
+      steps_.push_back(log_repair.ok() ? "repairs the log, which then continues the member's data"
                                        : "cannot repair the log: " + datadir::cause_of(log_repair));
     }
     if (std::holds_alternative<action::FinishSwap>(action)) steps_.emplace_back("finishes or undoes an interrupted restore");

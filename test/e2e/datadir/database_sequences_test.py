@@ -94,7 +94,8 @@ class Story:
             self.archive = dict(self.data), self.has_whole_file
         elif step.startswith("put back") and self.archive:
             replace_log_and_snap(member, member.root / "archive", ["wal"] if "log" in step else ["wal", "snap"])
-            self.data, self.has_whole_file = dict(self.archive[0]), self.archive[1] and "log" not in step
+            # The only voter goes on from data that is ahead of its log.
+            self.data, self.has_whole_file = (self.data, False) if "log" in step else (dict(self.archive[0]), self.archive[1])
             self.is_store_sound = False
         elif step in FILE_STEPS:
             if step == "foreign file":

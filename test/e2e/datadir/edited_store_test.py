@@ -32,7 +32,7 @@ class EditedStore(unittest.TestCase):
 
     def test_force_new_cluster_refuses_a_store_ahead_of_the_log(self):
         with harness.Member() as member:
-            log = self.start_with_stale_copy(member, "wal", 5, "--force-new-cluster")
+            log = self.start_with_stale_copy(member, "wal", 5, "--force-new-cluster", "--self-repair=false")
             self.assertIn("adjusted commit index is ahead of the last WAL entry", log)
 
     def test_a_store_from_before_the_snapshot_of_the_log(self):

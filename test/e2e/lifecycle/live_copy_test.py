@@ -3,6 +3,7 @@
 
 import itertools
 import json
+import os
 import shutil
 import subprocess
 import threading
@@ -11,17 +12,30 @@ import unittest
 import harness
 from harness import Cluster, wait_until
 from harness.etcdutl import utl
-from harness.store_damage import DAMAGES, NO_EXPORT, contents, copy_over, next_start, put, rot_database, wait_for_line, wal_of
+from harness.store_damage import (
+    DAMAGES,
+    NO_EXPORT,
+    contents,
+    copy_over,
+    next_start,
+    put,
+    rot_database,
+    segment_of,
+    wait_for_line,
+    wal_of,
+)
 
 PARTS = ("wal", "store", "snap")
 NEW_LOG = "the log ends before the member's data"
 
 
 class LiveCopy(unittest.TestCase):
-    def record(self, *flags, size=1):
+    def record(self, *flags, size=1, has_learner=False):
         """Keeps the directory as it was at three moments of a run, in `self.moments`, and its data in `self.data`."""
         self.cluster = self.enterContext(Cluster(*flags, size=size))
         self.member = member = self.cluster.members[0]
+        if has_learner:
+            self.cluster.add(learner=True)
         self.moments, self.data, data = [], [], {}
         for moment in range(3):
             for key, value in ((b"short%d" % moment, b"value"), (b"long%d" % moment, b"<%d>" % moment * 1000)):
@@ -76,27 +90,37 @@ class LiveCopy(unittest.TestCase):
                 self.assemble(store=1)
                 self.assertRegex(next_start(member), "repairs the log.*then it runs")
                 line = json.loads(wait_for_line(member.launch(), NEW_LOG))
-                self.assertGreater(line["applied-index"], line["last-index"])
+                self.assertGreater(line["kept-index"], line["last-index"])
                 wait_for_line(member, harness.READY)
                 member.stop()
                 self.check_starts_with(self.data[1])
 
     def test_a_torn_store_gives_way_to_the_database_file(self):
         member = self.record()
-        for damage in ("no CURRENT", "no value files", "no store"):
-            with self.subTest(damage):
-                self.assemble(store=1, snap=2)
-                DAMAGES[damage](member)
-                self.check_starts_with(self.data[2])
+        for moments, latest in (({"store": 1, "snap": 2}, 2), ({"snap": 1, "store": 2}, 1), ({"wal": 1, "store": 2}, 1)):
+            for damage in ("no CURRENT", "no value files"):
+                with self.subTest(damage, **moments):
+                    self.assemble(**moments)
+                    DAMAGES[damage](member)
+                    self.check_starts_with(self.data[latest])
 
     def test_it_refuses_if_it_can_tell_that_writes_are_gone(self):
         member = self.record()
         self.assemble(snap=1, store=2)
         DAMAGES["no value files"](member)
+        (member.data_dir / "member/snap/.touch").write_text("it has stopped, so no copy has torn the store")
         self.check_refuses("acknowledged writes are lost.*etcdutl salvage")
         self.assemble(store=1, snap=2)
         rot_database(member, self.data[2][b"long2"])
         self.check_refuses("etcdutl salvage")
+        self.assemble(store=1, snap=1)
+        os.truncate(segment_of(member), segment_of(member).read_bytes().index(self.data[0][b"long0"]) + 100)
+        self.check_refuses("ends in the middle of a record")
+
+    def test_a_learner_makes_no_difference(self):
+        self.record(has_learner=True)
+        self.assemble(snap=2)
+        self.assertEqual(contents(self.member.start()), self.data[2])
 
     def test_a_store_of_another_history_is_not_taken(self):
         member = self.record()
@@ -112,8 +136,10 @@ class LiveCopy(unittest.TestCase):
 
     def test_a_member_with_other_voters_refuses(self):
         self.record(size=3)
-        self.assemble(store=1, snap=1)
-        self.check_refuses("the log was damaged or replaced")
+        for moments in ({"store": 1, "snap": 1}, {"snap": 1}):
+            self.assemble(**moments)
+            self.check_refuses("the log was damaged or replaced")
+            self.assertNotIn("Go etcd", self.member.log.lines[-1])
 
     def test_copies_by_cp_and_tar_under_load(self):
         with Cluster(size=1) as cluster:

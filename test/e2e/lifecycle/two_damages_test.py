@@ -107,7 +107,7 @@ class ShortLog(unittest.TestCase):
                 if salvaged.returncode == 0:
                     self.assertEqual(json.loads(salvaged.stdout)["keys"], len(self.data))
 
-    def test_the_export_shows_it_if_the_store_has_lost_its_end_too(self):
+    def test_the_export_makes_up_for_it_if_the_store_has_lost_its_end_too(self):
         for damage in (zero_block, os.truncate):
             with self.subTest(damage.__name__):
                 member = self.stopped(keeps_export=True)
@@ -115,7 +115,7 @@ class ShortLog(unittest.TestCase):
                 path = newest(member, "*.recent")
                 for offset in reversed(range(BLOCK, path.stat().st_size, BLOCK)):
                     damage(path, offset)
-                self.check_refuses(member)
+                self.assertEqual(contents(member.start()), self.data)
 
     def test_the_same_damage_beside_a_whole_log_loses_nothing(self):
         for name in list(STORE_DAMAGES)[:5]:

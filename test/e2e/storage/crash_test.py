@@ -118,8 +118,8 @@ class Kill(unittest.TestCase):
                     file.seek(file.read(1 << 20).index(keys[-1]) // 4096 * 4096)
                     file.write(bytes(2 * 4096))
                 if interval == "100ms":
-                    self.assertEqual(member.launch().wait(), 1)
-                    self.assertRegex(member.log.text(), "the log was damaged|acknowledged writes are lost")
+                    self.assertEqual(sorted(contents(member.start())), keys)
+                    self.assertIn("the log ends before the member's data", member.log.text())
                     continue
                 served = sorted(contents(member.start()))
                 self.assertLess(len(served), len(keys))

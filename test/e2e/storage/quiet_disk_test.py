@@ -55,10 +55,13 @@ class QuietDisk(unittest.TestCase):
                 start = file.read(65536)
                 file.seek(start.index(b"value number 00") // 512 * 512 + 512)
                 file.write(bytes(65536))
+            member.flags.append("--self-repair=false")
             self.assertEqual(member.launch().wait(), 1)
             self.assertRegex(member.log.text(), "the log .*ends at.*etcdutl salvage")
             saved = utl("salvage", f"--data-dir={member.data_dir}", member.root / "saved.db")
             self.assertIn("Saved 20 keys", saved.stdout + saved.stderr)
+            member.flags.pop()
+            self.assertEqual(len(member.start().ctl("get", "key", "--prefix", "--keys-only").stdout.split()), 20)
 
     def test_a_single_write_is_committed_in_the_end(self):
         with harness.Cluster(size=2) as cluster:
