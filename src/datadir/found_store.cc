@@ -476,7 +476,8 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
     if (store.kind == FoundStore::Kind::kNone) {
       return mismatch("there is no store in " + config.member_dir() + " though the log in " + config.effective_wal_dir() +
                       " begins after entry " + text(snapshot.index) +
-                      ": it was deleted, its disk is not mounted, or --data-dir has changed");
+                      ": it was deleted, its disk is not mounted, or --data-dir has changed; to fetch it from other members, "
+                      "name them in --initial-cluster");
     }
     return mismatch("the store " + store.path + " ends at entry " + text(applied_index) +
                     ", before the snapshot of the log at " + text(snapshot.index) + ": the store was damaged or replaced");

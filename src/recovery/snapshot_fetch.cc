@@ -237,7 +237,9 @@ RepairResult fetch_through_client_urls(const cluster::Config& config, io::Disk& 
       }
     }
   }
-  return {Outcome::kNoSnapshot, Status(Code::kUnavailable, why)};
+  RepairResult none(Outcome::kNoSnapshot, Status(Code::kUnavailable, why));
+  none.listed = listed->members;
+  return none;
 }
 
 }  // namespace

@@ -284,19 +284,23 @@ RepairResult repair_from_peers(const cluster::Config& config, io::Disk& disk, co
   if (Status made = io::make_dirs(disk, config.member_dir()); !made.ok()) return {Outcome::kLocalFault, made};
   const Index applied_min = oldest_usable_index(config, disk, plan, attempt);
   std::string reasons;
+  std::vector<cluster::Member> listed;
   bool has_running_peer = false, has_other_cluster = false;
   for (const cluster::Member& peer : plan.peers) {
     const std::string name = peer.name.empty() ? base::hex(peer.id.value()) : peer.name;
     RepairResult done = StoreReplacement(config, disk, clock, plan).from_peer(peer, name, applied_min, fetch);
     if (done.ok() || done.outcome == Outcome::kRemoved || done.outcome == Outcome::kLocalFault) return done;
     has_running_peer = has_running_peer || done.outcome == Outcome::kNoSnapshot;
+    if (!done.listed.empty()) listed = std::move(done.listed);
     has_other_cluster = has_other_cluster || done.outcome == Outcome::kOtherCluster;
     reasons += (reasons.empty() ? "" : "; ") + name + ": " + std::string(done.error.text());
   }
   const Outcome outcome = has_running_peer    ? Outcome::kNoSnapshot
                           : has_other_cluster ? Outcome::kOtherCluster
                                               : Outcome::kFailed;
-  return {outcome, Status(Code::kUnavailable, reasons)};
+  RepairResult failed(outcome, Status(Code::kUnavailable, reasons));
+  failed.listed = std::move(listed);
+  return failed;
 }
 
 }  // namespace

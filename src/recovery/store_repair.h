@@ -63,8 +63,9 @@ struct RepairResult {
   bool ok() const { return outcome == Outcome::kDone; }
 
   Outcome outcome;
-  base::Status error;    // ok if done
-  base::Term peer_term;  // of a fetch that is done: the peer's Raft term, read after the database was taken
+  base::Status error;                   // ok if done
+  base::Term peer_term;                 // of a fetch that is done: the peer's Raft term, read after the database was taken
+  std::vector<cluster::Member> listed;  // with kNoSnapshot: the members, as that peer lists them
 };
 
 struct SnapshotRequest {

@@ -68,7 +68,7 @@ class Repair final : public RepairStep {
   void serve_peers();
 
   const StepContext& context_;
-  const recovery::RepairPlan plan_;
+  recovery::RepairPlan plan_;
   const cluster::MemberProofs proofs_{plan_.self, random_secret()};
   Standby standby_;
   Runtime& runtime_ = standby_.runtime();
@@ -147,6 +147,9 @@ void Repair::finish_attempt(recovery::RepairSource source, const RepairResult& r
     return standby_.finish(event::StoreNotReplaced{result, took});
   }
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) {
+    // Raft needs their ids, which a member without its .snap files does not know.
+    if (!result.listed.empty()) plan_.peers = result.listed;
+    std::erase_if(plan_.peers, [this](const cluster::Member& peer) { return peer.id == plan_.self; });
     leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
     leader_->snapshot.set_make_room([this] { return recovery::make_room_for_repair(context_.config, runtime_.disk(), plan_); });
   }

@@ -3,6 +3,7 @@
 
 import json
 import os
+import shutil
 import unittest
 from pathlib import Path
 
@@ -86,6 +87,18 @@ class AmongGoMembers(unittest.TestCase):
             self.enable_auth(cluster)
             self.assertIn(self.repair(cluster, member, data, ROOT), ("member m0", "member m1"))
             self.assertIn("requesting a leadership transfer", member.log.text())
+
+    def test_with_authentication_and_only_its_log_from_the_leader(self):
+        cluster = Cluster(*SMALL_LOG, "--bcrypt-cost=4", programs=[GO, GO, None])
+        member = cluster.members[2]
+        member.flags = [*member.flags, f"--wal-dir={member.root / 'wal'}"]
+        with cluster:
+            data = fill(cluster, 130)
+            self.enable_auth(cluster)
+            member.stop()
+            shutil.rmtree(member.data_dir)
+            self.assertIn(wait_until_repaired(member.launch())["source"], ("member m0", "member m1"))
+            self.assertEqual(member.ctl(ROOT, "get", "key5", "--print-value-only").stdout.strip(), data[b"key5"].decode())
 
 
 if __name__ == "__main__":
