@@ -29,6 +29,7 @@
 #include "storage/bolt/database_engine.h"
 #include "storage/bolt/seal.h"
 #include "storage/damage.h"
+#include "storage/salvage/salvage_engine.h"
 #include "storage/snap/snap.h"
 #include "storage/wal/tail_reader.h"
 
@@ -102,12 +103,13 @@ class LogRepair {
       if (!lock.ok()) return lock.status();
       lock_ = std::move(*lock);
     }
-    Status from_store = examine_store();
-    if (from_store.ok() || from_store.cause() == base::Cause::kIoError || found_.store.database != DatabaseRole::kExport) {
-      return from_store;
-    }
+    if (found_.store.kind == FoundStore::Kind::kDatabase) return examine_database_file();
+    const Status from_store = examine_store();
+    // What a sound store refuses, an earlier file must not allow.
+    const bool has_sound_store = found_.store.kind == FoundStore::Kind::kOurs && found_.store.error.ok() && !is_store_damaged_;
+    if (has_sound_store || storage::may_pass(from_store)) return from_store;
     const Status from_file = examine_database_file();
-    return from_file.ok() || found_.store.kind == FoundStore::Kind::kDatabase ? from_file : from_store;
+    return from_file.ok() || storage::may_pass(from_file) ? from_file : from_store;
   }
 
   Status restart_log() {
@@ -140,22 +142,25 @@ class LogRepair {
   Status examine_store() {
     if (!found_.store.error.ok()) return found_.store.error;
     if (found_.store.kind != FoundStore::Kind::kOurs) return not_repairable("there is no sound store");
-    const Index reached = std::max(index_behind_damage(disk_, found_.store.path), exported_index(disk_, config_.member_dir()));
-    if (Status evident = read_log(found_.store.head, reached); !evident.ok()) return evident;
     io::OverlayDisk unchanged(disk_);
     const auto engine = storage::LevelDbEngine::open(unchanged, found_.store.path, store_options(config_));
     const Result<StoreHead> head = engine.ok() ? read_store_head(**engine) : engine.status();
-    if (!head.ok()) return head.status();
+    const Status read = head.ok() ? check_all_rows(**engine) : head.status();
+    is_store_damaged_ = storage::is_damage(read);
+    if (!read.ok()) return read;
     if (head->index != found_.store.head.index) return not_repairable("another process has used the store since the survey");
-    const Status read = check_all_rows(**engine);
-    return read.ok() ? describe_snapshot(**engine, *head) : read;
+    const Index reached = std::max(index_behind_damage(disk_, found_.store.path), exported_index(disk_, config_.member_dir()));
+    const Status evident = read_log(*head, reached);
+    return evident.ok() ? describe_snapshot(**engine, *head) : evident;
   }
 
   Status examine_database_file() {
     uses_file_ = true;
     const std::string path = config_.paths().database();
-    const Result<bool> is_sealed = storage::bolt::is_sealed(disk_, path);
-    if (!is_sealed.ok() || !*is_sealed) return not_repairable("there is no sound store");  // Go etcd has no checksums.
+    const Result<bool> is_sealed =
+        found_.store.database == DatabaseRole::kExport ? storage::bolt::is_sealed(disk_, path) : false;
+    if (!is_sealed.ok()) return is_sealed.status();
+    if (!*is_sealed) return not_repairable("there is no sound store");  // Go etcd has no checksums.
     const auto file = storage::bolt::DatabaseEngine::open(disk_, path);
     const Result<StoreHead> head = file.ok() ? read_store_head(**file) : file.status();
     if (!head.ok()) return head.status();
@@ -181,6 +186,7 @@ class LogRepair {
     // Without the probe, Go etcd has written the end of this log, and the store may be left from before that.
     const Result<bool> has_stopped = MemberDatabase(disk_, config_.member_dir()).is_final();
     const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir_, wal_options(config_));
+    if (storage::may_pass(read.status())) return read.status();
     if (!has_stopped.ok() || !read.ok() || read->contents.is_shortened) return refusal;
     const storage::WalContents& log = read->contents;
     const bool may_be_torn_copy = uses_file_ && !*has_stopped && log.cut_bytes == 0;
@@ -200,7 +206,16 @@ class LogRepair {
     const auto may_add_voter = [applied](const storage::WalEntry& entry) {
       return entry.index > applied && entry.type == storage::kEntryConfChange;
     };
-    return membership.conf_state().voters == std::vector{self()} && std::ranges::none_of(tail_.entries, may_add_voter);
+    if (membership.conf_state().voters != std::vector{self()} || std::ranges::any_of(tail_.entries, may_add_voter))
+      return false;
+    if (early_end_.value().reached == applied) return true;
+    // The torn store is later, and the cluster may have grown meanwhile.
+    const auto remains = storage::SalvageEngine::open(disk_, config_.paths().store());
+    if (!remains.ok()) return false;
+    storage::Backend rows(**remains);
+    cluster::Membership later(rows, self(), identity_.clusterid(), 0);
+    const auto is_other_voter = [this](const auto& member) { return member.first != self() && !member.second.is_learner; };
+    return later.recover().ok() && std::ranges::none_of(later.members(), is_other_voter);
   }
 
   Status describe_snapshot(storage::Engine& engine, const StoreHead& head) {
@@ -228,7 +243,7 @@ class LogRepair {
   const Survey& found_;
   const std::string wal_dir_ = config_.effective_wal_dir();
   std::unique_ptr<io::File> lock_;  // of the store
-  bool uses_file_ = false;
+  bool is_store_damaged_ = false, uses_file_ = false;
   Tail tail_;
   std::optional<EarlyEnd> early_end_;
   etcdserverpb::Metadata identity_;

@@ -45,6 +45,9 @@ class Planner {
     if (std::optional<Action> repair = repairs_store ? repair_store(error) : std::nullopt) return *repair;
     if (!error.ok()) {
       if (opens_again()) return action::GiveUpRepair();
+      if (storage::may_pass(start_.log_repair_error)) {
+        return wait_for_reads().value_or(refuse(start_.log_repair_error.with_context("cannot repair the log; start again")));
+      }
       return wait_for_reads().value_or(repairs_store ? refuse_for_lack_of_source(error) : refuse(error));
     }
     if (is_store_abandoned() || is_store_purged()) return action::SetStoreAside{.has_log = log_.exists};

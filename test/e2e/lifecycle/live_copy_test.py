@@ -141,6 +141,21 @@ class LiveCopy(unittest.TestCase):
             self.check_refuses("the log was damaged or replaced")
             self.assertNotIn("Go etcd", self.member.log.lines[-1])
 
+    def test_so_does_one_whose_store_alone_knows_of_them(self):
+        member = self.record().start()
+        self.cluster.add().start()
+        self.cluster.put("with", "another voter")
+        for one in reversed(self.cluster.members):
+            one.stop()
+        shutil.rmtree(self.moments[2])
+        copy_over(member.data_dir, self.moments[2])
+        for damage in (None, "no CURRENT", "no value files"):
+            with self.subTest(damage):
+                self.assemble(store=2)
+                if damage:
+                    DAMAGES[damage](member)
+                self.check_refuses("the log was damaged or replaced|acknowledged writes are lost")
+
     def test_copies_by_cp_and_tar_under_load(self):
         with Cluster(size=1) as cluster:
             (member,) = cluster.members
