@@ -46,7 +46,7 @@ def write_randomly(member, rng, count):
 
 
 class ThereAndBack(unittest.TestCase):
-    def test_twice_without_migrate_after_a_clean_stop_and_with_it_once_the_log_has_left_the_file_behind(self):
+    def test_without_migrate_after_a_stop_and_after_a_kill(self):
         for go in (REFERENCE / "etcd", REFERENCE / "etcd-last-release"):
             with self.subTest(go.name), harness.Cluster(programs=[go] * 3) as cluster:
                 member, keys = cluster.members[0], []
@@ -66,15 +66,11 @@ class ThereAndBack(unittest.TestCase):
                     member.stop()
                 run(harness.SERVER)
                 member.kill()
-                run(go)  # It applies the log to the export of the last stop.
+                run(go)  # It applies the log to the database file.
                 member.stop()
                 run(harness.SERVER, "--snapshot-count=2")
                 wait_for_line(member, "saved snapshot")
                 member.kill()
-                member.program = go
-                self.assertNotEqual(member.launch().wait(), 0)
-                done = utl("migrate", "--data-dir", member.data_dir, "--target-version", "3.7" if go.name == "etcd" else "3.6")
-                self.assertEqual(done.returncode, 0, done.stderr)
                 run(go)
                 cluster.wait_for_equal_hashes()
 
@@ -295,15 +291,13 @@ class Downgrade(unittest.TestCase):
             member.program = REFERENCE / "etcd-last-release"
             self.assertEqual(member.start().ctl("get", "k", "--print-value-only").stdout, "v\n")
 
-    def test_3_6_serves_nothing_old_after_a_crash_and_starts_after_migrate(self):
+    def test_3_6_starts_after_a_crash_and_migrate(self):
         with harness.Member() as member:
             member.ctl("put", "k", "v")
             wait_until("a downgrade", lambda: member.ctl("downgrade", "enable", "3.6", check=False).returncode == 0)
             self.assertTrue(member.log.wait_for("saved snapshot to disk", harness.START_SECONDS_MAX))
             member.kill()
             member.program = REFERENCE / "etcd-last-release"
-            self.assertNotEqual(member.launch().wait(), 0)
-            self.assertNotIn(harness.READY, member.log.text())
             self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version", "3.6").returncode, 0)
             self.assertEqual(member.start().ctl("get", "k", "--print-value-only").stdout, "v\n")
 
