@@ -194,6 +194,8 @@ class LogRepair {
     const Index last = log.start.index + log.entries.size();
     if (!continues.ok()) {
       if (last >= head.index || (log.entries.empty() ? log.start.term : log.entries.back().term) > head.term) return refusal;
+      // Each start raises the term. A log and a snap directory from an earlier run than the store were put back on purpose.
+      if (log.state.term < head.term && exported_index(disk_, config_.member_dir()) <= last) return refusal;
       const storage::HardState state = log.state.term < head.term ? storage::HardState{head.term} : log.state;
       tail_ = {
           .metadata = log.metadata, .state = state, .before = head.index, .end = {read->segments.back().sequence, read->crc}};

@@ -74,7 +74,7 @@ class Story:
 
     def __init__(self, test, member, original, foreign=None):
         self.test, self.member, self.original, self.foreign = test, member, original, foreign
-        self.archive, self.runs, self.has_record = None, 0, False
+        self.archive, self.later_data, self.runs, self.has_record = None, None, 0, False
         shutil.rmtree(member.data_dir, ignore_errors=True)
         self.take("copy in")
 
@@ -94,8 +94,9 @@ class Story:
             self.archive = dict(self.data), self.has_whole_file
         elif step.startswith("put back") and self.archive:
             replace_log_and_snap(member, member.root / "archive", ["wal"] if "log" in step else ["wal", "snap"])
-            # The only voter goes on from data that is ahead of its log.
-            self.data, self.has_whole_file = (self.data, False) if "log" in step else (dict(self.archive[0]), self.archive[1])
+            # The only voter goes on from a database file that is ahead of its log.
+            self.later_data = self.data if "log" in step else None
+            self.data, self.has_whole_file = dict(self.archive[0]), self.archive[1] and "log" not in step
             self.is_store_sound = False
         elif step in FILE_STEPS:
             if step == "foreign file":
@@ -143,6 +144,9 @@ class Story:
             test.assertEqual(member.wait(), 1)
             test.assertTrue(data_files(member) == before, member.log.text())
             return
+        if contents(member) == self.later_data:
+            self.data = self.later_data
+        self.later_data = None
         test.assertEqual(contents(member), self.data)
         if self.is_store_sound and member.program == harness.SERVER:
             test.assertNotIn("taking over", member.log.text())

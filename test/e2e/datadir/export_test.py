@@ -180,16 +180,13 @@ class FalseEvidence(unittest.TestCase):
         shutil.copy2(kept, database_of(member))
         return (end + 7) // 8 * 8
 
-    def test_a_log_that_has_lost_all_entries_after_the_export_does_not_bring_it_back(self):
+    def test_a_log_that_has_lost_all_entries_after_the_export_is_refused(self):
         with Member() as member:
             end = self.export_and_write_on(member)
             size = segment_of(member).stat().st_size
             os.truncate(segment_of(member), end)
             os.truncate(segment_of(member), size)
-            member.flags.append("--self-repair=false")
             self.assert_refuses(member)
-            member.flags.pop()
-            self.assertEqual(contents(member.start())[b"later"], b"acknowledged")
 
     def test_a_shortened_log_is_refused_without_a_store_too(self):
         with Member() as member:

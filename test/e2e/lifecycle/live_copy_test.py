@@ -21,6 +21,7 @@ from harness.store_damage import (
     put,
     rot_database,
     segment_of,
+    store_of,
     wait_for_line,
     wal_of,
 )
@@ -29,10 +30,14 @@ PARTS = ("wal", "store", "snap")
 NEW_LOG = "the log ends before the member's data"
 
 
+def keys_in_file(member):
+    return json.loads(utl("snapshot", "status", member.data_dir / "member/snap/db", "-w", "json").stdout)["totalKey"]
+
+
 class LiveCopy(unittest.TestCase):
     def record(self, *flags, size=1, has_learner=False):
         """Keeps the directory as it was at three moments of a run, in `self.moments`, and its data in `self.data`."""
-        self.cluster = self.enterContext(Cluster(*flags, size=size))
+        self.cluster = self.enterContext(Cluster("--backend-batch-interval=10ms", *flags, size=size))
         self.member = member = self.cluster.members[0]
         if has_learner:
             self.cluster.add(learner=True)
@@ -41,12 +46,15 @@ class LiveCopy(unittest.TestCase):
             for key, value in ((b"short%d" % moment, b"value"), (b"long%d" % moment, b"<%d>" % moment * 1000)):
                 wait_until("a put", lambda key=key, value=value: put(member, key, value))
                 data[key] = value
-            member.stop()
+            wait_until("the store's commit",
+                       lambda key=key: any(key in path.read_bytes() for path in store_of(member).glob("*.recent")))
+            if NO_EXPORT not in flags:
+                wait_until("the database file", lambda: keys_in_file(member) == len(data))
             self.moments.append(member.root / f"moment{moment}")
+            member.pause()
             copy_over(member.data_dir, self.moments[-1])
-            (self.moments[-1] / "member/snap/.touch").write_bytes(b"")  # as while it runs
+            member.resume()
             self.data.append(dict(data))
-            member.start()
         self.header = member.status()["header"]
         member.kill()
         return member
@@ -116,6 +124,15 @@ class LiveCopy(unittest.TestCase):
         self.assemble(store=1, snap=1)
         os.truncate(segment_of(member), segment_of(member).read_bytes().index(self.data[0][b"long0"]) + 100)
         self.check_refuses("ends in the middle of a record")
+
+    def test_a_backup_from_an_earlier_run_is_not_overruled(self):
+        member = self.record()
+        self.assertTrue(put(member.start(), b"unwanted", b"write"))
+        member.stop()
+        shutil.rmtree(self.moments[2])
+        copy_over(member.data_dir, self.moments[2])
+        self.assemble(wal=1, snap=1, store=2)
+        self.check_refuses("put back on purpose")
 
     def test_a_learner_makes_no_difference(self):
         self.record(has_learner=True)
