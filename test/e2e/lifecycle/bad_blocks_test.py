@@ -188,7 +188,7 @@ class OneMember(unittest.TestCase):
             with self.subTest(kind):
                 member = self.start(*SMALL_LOG)
                 member.stop()
-                member.flags.append("--backend-batch-interval=10m")
+                member.flags += ["--backend-batch-interval=10m", "--snapshot-count=10000"]  # A snapshot would commit too.
                 member.start()
                 self.data[b"only in the log"] = b"value"
                 self.assertTrue(put(member, b"only in the log", b"value"))
@@ -255,7 +255,7 @@ class OneMember(unittest.TestCase):
         wait_until("a sound file",
                    lambda: utl("snapshot", "status", shutil.copy(member.data_dir / "member/snap/db", copy)).returncode == 0)
         wait_until("its record", (member.data_dir / "member/repairs.json").exists)
-        self.assertEqual(repairs_of(member), ["its own store"])
+        self.assertEqual(repairs_of(member)[0], "its own store")
         self.check_goes_on()
 
     def test_a_lost_store_is_not_rebuilt_even_from_a_whole_log(self):

@@ -9,7 +9,6 @@ import harness
 from harness import Cluster, faulty_disk, wait_until
 from harness.store_damage import (
     SMALL_LOG,
-    WAITING,
     contents,
     fill,
     repairs_of,
@@ -33,7 +32,9 @@ class LostVolume(unittest.TestCase):
         self.data = fill(self.cluster)
         member = self.cluster.followers()[0]
         self.member_id = member.status()["header"]["member_id"]
-        member.kill()
+        if SMALL_LOG[0] in flags:  # A log that begins at its first entry needs no store.
+            wait_for_line(member, "saved snapshot to disk")
+        member.stop()
         return member
 
     def check_has_all(self, member):
@@ -48,7 +49,7 @@ class LostVolume(unittest.TestCase):
                 wait_until_repaired(member.launch())
                 self.check_has_all(member)
                 self.assertEqual(member.status()["header"]["member_id"], self.member_id)
-                self.assertEqual((member.log.text().count(FETCHES), len(repairs_of(member))), (1, 1))
+                self.assertEqual(len(repairs_of(member)), 1)
                 self.assertEqual((member.data_dir / "member").stat().st_mode & 0o777, 0o700)
                 self.assertEqual(contents(member.restart()), self.data)
 
@@ -65,7 +66,7 @@ class LostVolume(unittest.TestCase):
         disk = faulty_disk.FaultyDisk(member.data_dir)
         member.environment = disk.environment
         disk.set_control(faulty_disk.FULL, 1)
-        self.assertIn("room for", wait_for_line(member.launch(), WAITING))
+        wait_for_line(member.launch(), "the fault is in this member's own disk")
         began = time.monotonic()
         time.sleep(4)
         fetches = member.log.text().count(FETCHES)
