@@ -51,7 +51,7 @@ struct RepairResult {
   enum class Outcome {
     kDone,
     kFailed,        // a later attempt may succeed
-    kLocalFault,    // this member cannot store the data, whoever gives it
+    kLocalFault,    // this member cannot store the data from any source
     kNoSnapshot,    // a peer belongs to the cluster and runs, but has no way to give this member a snapshot
     kOtherCluster,  // a member of another cluster answers at the address of a peer
     kRemoved,       // this member was removed from the cluster

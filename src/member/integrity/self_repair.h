@@ -6,7 +6,7 @@
 //                3. While the damage lasts, that file is verified. If it fails, the peers are asked for a hash, which makes
 //                   them read all of their values.
 //                4. With a sound source, the lifecycle closes the member and replaces the store (recovery/store_repair.h).
-//   damaged file The file is written anew from the store.
+//   damaged file The member rewrites the file from its store.
 //   damaged log  The log in memory is written to a new segment, and the older ones are set aside.
 //   divergence   The verdict is recorded (datadir/markers.h), the member refuses clients, and step 4 follows.
 //

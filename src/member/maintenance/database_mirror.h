@@ -64,7 +64,7 @@ class DatabaseMirror {
   void on_compacted() { consider_rewrite(); }
   // A received snapshot has replaced the store.
   void on_installed();
-  // The file does not match its seal, and is to be written anew. False: that was known, or there is no file.
+  // The file does not match its seal, and must be rewritten. False: that was known, or there is no file.
   bool on_damaged();
   // The keeper has deleted the file for its room.
   void on_released();

@@ -15,7 +15,7 @@ namespace storage::bolt {
 
 // False also for a file that is no database.
 base::Result<bool> is_sealed(io::Disk& disk, const std::string& path);
-// For whoever takes all rows of a file. kDataLoss, here or at the end of the walk: it has changed since it was sealed.
+// For callers that read all rows. kDataLoss, here or at the end of the walk: it has changed since it was sealed.
 base::Result<std::unique_ptr<Reader>> open_verifying(io::Disk& disk, const std::string& path);
 // The same for a file that is open already.
 base::Result<std::unique_ptr<Reader>> open_verifying(std::unique_ptr<io::File> file, const std::string& path);
