@@ -116,8 +116,9 @@ constexpr int64_t kCommitSlowdown = 4;  // a backend commit writes much more tha
 
 // The remedies in the manual.
 constexpr const char* kFreeSpaceAdvice =
-    "`etcdctl compact now` discards the history, whose size `etcdctl du` shows; if that is not enough, delete keys and compact "
-    "again, or raise --quota-backend-bytes on all members: see recovery.md#free-space in the manual";
+    "if nothing is left to undo, `etcdctl compact now` discards the history, whose size `etcdctl du` shows; if that is not "
+    "enough, delete keys and compact again, or raise --quota-backend-bytes on all members: see recovery.md#free-space in the "
+    "manual";
 constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see recovery.md#a-nearly-full-disk in the manual";
 constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-different-data in the manual";
 constexpr const char* kLineagesAdvice =
@@ -641,7 +642,7 @@ class Assessment {
           "the quota of the prefix " + encoded_quota_prefix(prefix) + " is full or nearly so" +
               usage(quota->used_bytes(), quota->definition().bytes(), " bytes") +
               usage(quota->used_keys(), quota->definition().keys(), " keys"),
-          "delete keys and compact the history, or raise the limit with `etcdctl quota set`");
+          "raise the limit with `etcdctl quota set`; or, if nothing is left to undo, delete keys and compact the history");
     }
   }
 

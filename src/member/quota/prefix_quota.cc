@@ -82,7 +82,7 @@ base::Status PrefixQuota::refusal(Limit limit, const QuotaDemand& demand) const 
   std::string text = "etcdserver: quota exceeded for prefix " + base::flags::quote(limits.prefix) + ": ";
   switch (limit) {
     case Limit::kBytes:
-      text += figures(usage().bytes, pending_bytes_, demand.bytes, limits.bytes, "bytes") + "; a compaction frees up to " +
+      text += figures(usage().bytes, pending_bytes_, demand.bytes, limits.bytes, "bytes") + "; old versions take " +
               std::to_string(usage().bytes - usage().live_bytes);
       break;
     case Limit::kKeys:

@@ -44,7 +44,7 @@ const kSentences = {
   needs_root: 'While authentication is on, the user root and its role root must stay.',
   compacted: 'That revision has been compacted.',
   future_revision: 'That revision does not exist yet.',
-  no_space: 'The store is full. Compact its history, then disarm the alarm.',
+  no_space: 'The store is full. Raise its quota or, if nothing is left to undo, compact its history.',
   too_large: 'The request is larger than the member accepts.',
   unknown_lease: 'The lease has expired or was revoked.',
   busy: 'The member has too many requests at the moment.',
