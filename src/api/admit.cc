@@ -129,6 +129,18 @@ void attach_user(const Attempt& attempt, rpc::UnaryCall& call, const std::string
   call = rpc::UnaryCall(rpc::detail::UnaryHold(new UnconfirmedCall(attempt, std::move(call), user)));
 }
 
+// Names the author of the writes of a caller who has no user.
+void name_author(const rpc::CallContext& context, auth::Identity& who) {
+  if (!context.tls_common_name.empty() && context.tls_common_name != rpc::kUnnamedCertificate) {
+    who.author_kind = wire::AuthorKind::kCertificate;
+    who.author = context.tls_common_name;
+  } else if (!context.peer.empty()) {
+    const std::string_view host = context.peer.substr(0, context.peer.rfind(':'));  // Each run of a program has another port.
+    who.author_kind = wire::AuthorKind::kAddress;
+    who.author = host.starts_with('[') ? host.substr(1, host.size() - 2) : host;
+  }
+}
+
 // `identified` is the result of identifying the caller.
 void serve_identified(const Attempt& attempt, const Status& identified, Caller&& caller, rpc::UnaryCall&& call) {
   const Method& method = attempt.method;
@@ -152,6 +164,7 @@ void serve_attempt(const Attempt& attempt, rpc::UnaryCall call) {
   Caller caller{&call.context(), {}};
   if (!access.enabled() || method.needs == Needs::kNothing) {
     attach_user(attempt, call, {});
+    name_author(call.context(), caller.who);
     return method.unary(std::move(caller), std::move(call));
   }
   if (const std::optional<Status> identified = access.identify(call.context(), &caller.who)) {
@@ -260,6 +273,7 @@ asio::awaitable<Status> admit_stream(const Components& parts, const Method& meth
   if (access.enabled() ? method.needs == Needs::kRoot : !member::token_of(stream->context()).empty()) {
     status = co_await catch_up(parts.consensus);
   }
+  if (!access.enabled()) name_author(stream->context(), caller.who);
   if (!status.ok() || !access.enabled()) co_return status;
   std::optional<Status> identified = access.identify(stream->context(), &caller.who);
   if (!identified) {

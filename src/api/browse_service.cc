@@ -9,6 +9,7 @@
 #include "api/proto_call.h"
 #include "api/range_source.h"
 #include "api/services.h"
+#include "api/stamp_calls.h"
 #include "api/usage.h"
 #include "base/loop.h"
 #include "base/text/prefix.h"
@@ -485,6 +486,10 @@ void add_browse_service(Service<Components> service) {
   using browsepb::UsageRequest;
   service.unary("/browsepb.Browse/List", Needs::kPermission, serve_read<ListRequest, answer_browse_list>, OnLearner::kServed);
   service.unary("/browsepb.Browse/History", Needs::kPermission, serve_read<HistoryRequest, answer_history>, OnLearner::kServed);
+  service.unary("/browsepb.Browse/Stamps", Needs::kPermission, serve_read<stamppb::StampsRequest, answer_stamps>,
+                OnLearner::kServed);
+  service.unary("/browsepb.Browse/FindTime", Needs::kLogin, serve_read<stamppb::FindTimeRequest, answer_find_time>,
+                OnLearner::kServed);
   service.unary("/browsepb.Browse/Members", Needs::kLogin, answer_members, OnLearner::kServed);
   service.unary("/browsepb.Browse/Usage", Needs::kPermission, serve_read<UsageRequest, answer_usage>, OnLearner::kServed);
   service.unary("/browsepb.Browse/Traffic", Needs::kRoot, answer_traffic, OnLearner::kServed);

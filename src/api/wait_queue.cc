@@ -224,8 +224,10 @@ void WaitQueueEntry::leave() {
     etcdserverpb::LeaseRevokeRequest request;
     request.set_id(lease_);
     // The caller never received it, so it is revoked regardless of the caller's current permissions.
-    return RetriedProposal::propose(parts_, parts_.access.own_identity(), Op::kLeaseRevoke, request.SerializeAsString(),
-                                    kLeaveAttemptsMax);
+    auth::Identity who = parts_.access.own_identity();
+    who.author_kind = caller_.who.user.empty() ? caller_.who.author_kind : wire::AuthorKind::kUser;
+    who.author = caller_.who.user.empty() ? caller_.who.author : caller_.who.user;
+    return RetriedProposal::propose(parts_, std::move(who), Op::kLeaseRevoke, request.SerializeAsString(), kLeaveAttemptsMax);
   }
   etcdserverpb::TxnRequest request;
   if (in_doubt_since_) {

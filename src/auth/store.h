@@ -37,6 +37,9 @@ struct Identity {
   uint64_t revision = 0;          // auth revision for which the credentials are valid; 0: not logged in
   int64_t expires_s = INT64_MAX;  // Unix time at which the JWT expires
   size_t login = 0;               // identifies the simple token, so that a logout reaches open streams; 0: none
+  // The author of the writes, if that is not `user`. It gives no permission.
+  wire::AuthorKind author_kind = wire::AuthorKind::kUnknown;
+  std::string author = {};
 };
 
 enum class Right : uint8_t { kRead, kWrite };

@@ -33,6 +33,14 @@ bool read(std::string_view bytes, Message* out) {
 
 Outcome malformed() { return {Status(Code::kInternal, "etcdserver: the log entry holds a malformed request"), 0, {}}; }
 
+wire::Stamp stamp_of(const wire::InternalRequest& request) {
+  const wire::RequestHeader& header = request.header;
+  if (header.stamp.kind != wire::AuthorKind::kUnknown || header.username.empty()) return header.stamp;
+  // Go etcd gives no time, and revokes an expired lease as root.
+  if (header.stamp.unix_ms == 0 && request.op == wire::Op::kLeaseRevoke && header.username == auth::kRoot) return {};
+  return {header.stamp.unix_ms, wire::AuthorKind::kUser, header.username};
+}
+
 [[noreturn]] void stop_at(base::Index index, base::Term term, const std::string& why) {
   base::fatal("cannot apply entry " + std::to_string(index.value()) + " (term " + std::to_string(term.value()) +
               ") of the log: " + why + "; skipping it could make this member's data differ from the others'");
@@ -131,6 +139,7 @@ void Applier::apply_request(base::Index index, base::Term term, std::string_view
   if (waiter != nullptr) answer = waiter->accepts_deferred() ? mvcc::Answer::kDeferrable : mvcc::Answer::kWanted;
   if (answer == mvcc::Answer::kDeferrable && !waiter->has_response_room()) answer = mvcc::Answer::kDeferred;
   const base::Instant before = parts_.clock.now();
+  parts_.store.set_stamp(stamp_of(request));
   Outcome outcome = execute(index, request, answer);
   // A body that cannot be decoded fails without any effect. Only failed entries are examined, so that the others are decoded
   // once. The cause may be an unknown field that Go can skip and our decoders cannot: Go members have applied such an entry.
@@ -141,6 +150,7 @@ void Applier::apply_request(base::Index index, base::Term term, std::string_view
     request.body = *stripped;
     outcome = execute(index, request, answer);
   }
+  parts_.store.set_stamp({});
   const base::Duration took = parts_.clock.now() - before;
   parts_.checksums.add(static_cast<uint64_t>(outcome.status.code()));
   const bool success = outcome.status.ok() || outcome.status == mvcc::errors::compacted();

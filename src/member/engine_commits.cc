@@ -99,6 +99,7 @@ void EngineCommits::write_ahead() {
 
 void EngineCommits::put_index() {
   if (!index_dirty_) return;
+  parts_.flush();
   std::string number;
   base::append_be64(number, index_.value());
   storage::put_row(parts_.backend, Bucket::kMeta, "consistent_index", number);

@@ -26,6 +26,8 @@ class EngineCommits {
   struct Parts {
     storage::Backend& backend;
     const Environment& environment;
+    // Puts the other rows that change with every write and are needed only in a commit.
+    std::function<void()> flush;
     // False while an entry is partly applied or a snapshot is being installed.
     std::function<bool()> may_commit;
     // An entry is partly applied, and its new rows may be written ahead of the next commit.

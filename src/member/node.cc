@@ -149,11 +149,9 @@ Status Node::recover_store() {
   // Leases come first: the keys that the store finds are attached to them.
   if (!leases.ok()) return leases.status();
   leases_->restart(std::move(*leases));
-  if (image != nullptr) {
-    store_->restart(std::move(image));
-  } else if (Status status = store_->recover(); !status.ok()) {
-    return status;
-  }
+  const bool has_image = image != nullptr;
+  if (has_image) store_->restart(std::move(image));
+  if (Status status = has_image ? store_->recover_stamps() : store_->recover(); !status.ok()) return status;
   base::log::info("kvstore restored", {{"current-rev", store_->current_revision()}});
   if (const uint64_t needed = cluster::memory_limit_needed(config_, store_->index_bytes());
       needed > config_.memory_limit_bytes) {
@@ -342,6 +340,7 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
     images.store = std::move(*scanned);
   }
   images.store = store_->restart(std::move(images.store));
+  if (Status stamps = store_->recover_stamps(); !stamps.ok()) return stamps;
   if (Status reloaded = background_.prefix_quotas->reload(); !reloaded.ok()) return reloaded;
   if (!membership_.cluster_version().empty()) {
     leases_->on_cluster_version();

@@ -127,6 +127,7 @@ Background::Parts Node::background_parts() {
 EngineCommits::Parts Node::commit_parts() {
   return {.backend = backend_,
           .environment = environment_,
+          .flush = [this] { store_->stamps().flush(); },
           .may_commit = [this] { return !requests_.installing() && !requests_.is_mid_entry(); },
           .may_write_ahead = [this] { return !requests_.installing() && requests_.is_mid_entry(); },
           .awaits_commit =

@@ -52,6 +52,10 @@ bool is_cluster_metadata(wire::Op op) {
   return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
 }
 
+bool may_write_keys(wire::Op op) {
+  return op == wire::Op::kPut || op == wire::Op::kTxn || op == wire::Op::kDeleteRange || op == wire::Op::kLeaseRevoke;
+}
+
 }  // namespace
 
 // --- proposals ---
@@ -74,7 +78,9 @@ void RequestPath::propose_encoded(const auth::Identity& who, wire::Op op, std::s
 }
 
 void RequestPath::propose_in_term(wire::Op op, const google::protobuf::Message& message, Done done) {
-  submit({.who = parts_.access->own_identity(), .op = op, .body = message.SerializeAsString(), .is_for_this_term = true},
+  auth::Identity who = parts_.access->own_identity();
+  if (op == wire::Op::kLeaseRevoke) who.author_kind = wire::AuthorKind::kLeaseExpiry;
+  submit({.who = who, .op = op, .body = message.SerializeAsString(), .is_for_this_term = true},
          std::make_unique<CallbackWaiter>(std::move(done)));
 }
 
@@ -131,6 +137,12 @@ void RequestPath::submit(const Proposal& proposal, std::unique_ptr<Waiter> waite
     return is_final ? parts_.quota->refuse(cost, std::move(waiter)) : submit_again(proposal, std::move(waiter));
   }
 
+  // The stamp comes last, so that it does not count against --max-request-bytes.
+  if (may_write_keys(op)) {
+    const std::chrono::nanoseconds now(environment_.loop.clock().unix_ns());
+    request.header.stamp = {std::chrono::floor<std::chrono::milliseconds>(now).count(), proposal.who.author_kind,
+                            proposal.who.author};
+  }
   auto data = std::make_shared<const std::string>(wire::encode_internal_request(request.header, op, request.body));
   const uint64_t id = request.header.id;
   if (!proposal.is_for_this_term) {

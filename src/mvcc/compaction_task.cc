@@ -1,6 +1,7 @@
 #include "mvcc/compaction_task.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/failpoint/failpoint.h"
 #include "base/verify.h"
@@ -16,7 +17,8 @@ CompactionTask::CompactionTask(Store& store, int64_t revision, int64_t previous,
       revision_(revision),
       previous_(previous),
       previous_completed_(previous_completed),
-      view_(store.backend().view()) {
+      view_(store.backend().view()),
+      stamp_sweep_(revision, store.stamps().tail_number()) {
   store_.compaction_running_ = true;
   // What it can be at most: growing step by step would copy megabytes in the end.
   dropped_.reserve(store_.versions() - store_.keys());
@@ -80,6 +82,24 @@ bool CompactionTask::step_index() {
 
 void CompactionTask::read() {
   VERIFY(phase_ == Phase::kRows);
+  read_status_ = {};
+  if (rows_done_) return;  // Only the last step has failed.
+  const bool is_at_end = read_rows();
+  const int64_t seen = is_at_end ? INT64_MAX : parse_row_key(last_row_).value_or(ParsedRowKey()).revision.main;
+  if (read_status_.ok()) read_status_ = stamp_sweep_.read(*view_, seen, stamp_changes_);
+  if (!read_status_.ok()) return rows_.reset();
+  if (!is_at_end) return;
+  rows_done_ = true;
+  hash_ = hasher_->hash();
+  // Here, not on the core loop: these are many.
+  hasher_.reset();
+  dropped_ = {};
+  rows_.reset();
+  view_.reset();
+}
+
+// Fills batch_. True: the walk has ended, possibly with an error.
+bool CompactionTask::read_rows() {
   const RowKey end({revision_ + 1, 0}, false);
   if (hasher_ == nullptr) {
     std::sort(dropped_.begin(), dropped_.end());
@@ -89,7 +109,6 @@ void CompactionTask::read() {
     rows_ = view_->iterate_outlines();  // values that are kept apart have their checksums with the rows
     rows_->seek(last_row_.empty() ? std::string(RowKey({0, 0}, false).view()) : last_row_ + '\0');
   }
-  read_status_ = {};
   batch_.clear();
   next_ = 0;
   batch_bytes_ = 0;
@@ -101,23 +120,18 @@ void CompactionTask::read() {
     if (parsed && hasher_->add(*parsed, *rows_)) {
       batch_.push_back({parsed->revision, parsed->tombstone});
       batch_bytes_ += rows_->value_bytes();
+    } else if (parsed) {
+      stamp_sweep_.keep(parsed->revision.main);
     }
     ++rows;
     bytes += rows_->key().size() + rows_->value().size();
     last_row_ = rows_->key();
     rows_->next();
     // A full batch is never the last, as in etcd: a pause follows it.
-    if (rows == read_max || batch_.size() == dropped_max || bytes >= kReadBytesMax) return;
+    if (rows == read_max || batch_.size() == dropped_max || bytes >= kReadBytesMax) return false;
   }
   read_status_ = rows_->status();
-  if (!read_status_.ok()) return rows_.reset();
-  rows_done_ = true;
-  hash_ = hasher_->hash();
-  // Here, not on the core loop: these are many.
-  hasher_.reset();
-  dropped_ = {};
-  rows_.reset();
-  view_.reset();
+  return true;
 }
 
 bool CompactionTask::step_rows() {
@@ -130,13 +144,18 @@ bool CompactionTask::step_rows() {
   store_.statistics_.compacted_versions += end - next_;
   for (; next_ < end; ++next_) store_.backend().erase(RowKey(batch_[next_].revision, batch_[next_].tombstone).view());
   if (next_ < batch_.size()) return false;
-  unerased_bytes_ -= std::min(unerased_bytes_, batch_bytes_);
+  for (size_t i = 0; i < kEraseStep && !stamp_changes_.empty(); ++i, stamp_changes_.pop_front()) {
+    store_.stamps().write(stamp_changes_.front());
+  }
+  if (!stamp_changes_.empty()) return false;
+  unerased_bytes_ -= std::min(unerased_bytes_, std::exchange(batch_bytes_, 0));
   if (!rows_done_) {
     FAILPOINT(compactBeforeCommitBatch);
     return false;
   }
-  finish();
-  return true;
+  status_ = stamp_sweep_.finish(store_.stamps());
+  if (status_.ok()) finish();
+  return status_.ok();
 }
 
 void CompactionTask::finish() {

@@ -1,6 +1,6 @@
 // The physical part of a compaction: trims the index in slices, then walks the rows up to the revision in a pinned View, erases
-// those that were dropped and hashes as it goes (wire-and-disk 6.6, 6.8), and puts finishedCompactRev at the end. The lists of
-// what to drop take the place of the memory that trimming frees.
+// those that were dropped, with their stamps, and hashes as it goes (wire-and-disk 6.6, 6.8), and puts finishedCompactRev at
+// the end. The lists of what to drop take the place of the memory that trimming frees.
 #pragma once
 
 #include <cstddef>
@@ -11,6 +11,7 @@
 
 #include "mvcc/key_hasher.h"
 #include "mvcc/revision.h"
+#include "mvcc/stamps/stamps.h"
 #include "mvcc/task.h"
 
 namespace storage {
@@ -36,7 +37,7 @@ class CompactionTask final : public Task {
 
   ~CompactionTask() override;
   bool trims_index() const { return phase_ == Phase::kIndex; }
-  bool wants_read() const override { return phase_ == Phase::kRows && next_ == batch_.size(); }
+  bool wants_read() const override { return phase_ == Phase::kRows && next_ == batch_.size() && stamp_changes_.empty(); }
   void read() override;
   bool step() override;
   // The error of the last read. The task does not end with it: the next read() tries the same row again.
@@ -54,6 +55,7 @@ class CompactionTask final : public Task {
   enum class Phase { kIndex, kRows, kDone };
   CompactionTask(Store& store, int64_t revision, int64_t previous, bool previous_completed);
   bool step_index();
+  bool read_rows();
   bool step_rows();
   void finish();
 
@@ -74,6 +76,8 @@ class CompactionTask final : public Task {
   std::vector<Dropped> batch_;  // to erase in the next steps,
   size_t next_ = 0;             // from this one on
   uint64_t batch_bytes_ = 0;    // of their values
+  StampSweep stamp_sweep_;
+  std::deque<StampRowChange> stamp_changes_;  // to write after those
   bool rows_done_ = false;
   base::Status read_status_;
   uint64_t trimmed_rows_ = 0;

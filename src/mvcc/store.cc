@@ -43,7 +43,7 @@ Status Store::recover() {
   Result<std::unique_ptr<StoreImage>> image = StoreImage::read(*backend_.view());
   if (!image.ok()) return image.status();
   adopt(**image);
-  return {};
+  return recover_stamps();
 }
 
 std::unique_ptr<StoreImage> Store::restart(std::unique_ptr<StoreImage> image) {
@@ -180,6 +180,7 @@ Status Store::compact(int64_t revision) {
   scheduled_ = Scheduled{revision, compacted_, previous_completed};
   compacted_ = scheduled_revision_ = revision;
   pin_readers(revision);
+  stamps_.forget_conflicts_up_to(revision);
   storage::put_row(backend_, Bucket::kMeta, kScheduledCompactRow, RowKey({revision, 0}, false).in_bucket());
   FAILPOINT(compactBeforeCommitScheduledCompact);
   for (Observer* observer : observers_) observer->on_compact(revision);
@@ -331,6 +332,7 @@ void Store::WriteTxn::commit() {
   if (!wrote()) return;
   FAILPOINT(beforeWritebackBuf);
   store_.current_ = main_;
+  store_.stamps_.add(main_, store_.stamp_);
   FAILPOINT(afterWritebackBuf);
   for (Observer* observer : store_.observers_) observer->on_commit(main_, events_);
 }

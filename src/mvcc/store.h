@@ -28,6 +28,7 @@
 #include "mvcc/index/key_index.h"
 #include "mvcc/index/store_image.h"
 #include "mvcc/revision.h"
+#include "mvcc/stamps/stamps.h"
 
 namespace storage {
 class Backend;
@@ -130,7 +131,9 @@ class Store {
   // Goes on from `image`, which is what the backend's rows make: instead of recover(), or when a received snapshot has replaced
   // the rows. Readers that have a view keep the old index and go on; watchers are the observer's. Gives back what is to
   // be freed, which takes a while: on another thread. REQUIRES: no compaction under way. See StoreImage::attach_keys.
+  // recover_stamps() must follow.
   std::unique_ptr<StoreImage> restart(std::unique_ptr<StoreImage> image);
+  base::Status recover_stamps() { return stamps_.recover(current_); }
   // Gives a view to each reader of a revision up to `revision` that has none, because the rows that it needs are about to go.
   void pin_readers(int64_t revision);
 
@@ -145,6 +148,11 @@ class Store {
   const Statistics& statistics() const { return statistics_; }
   uint64_t index_bytes() const { return index_.memory_bytes(); }
   size_t hot_bytes() const { return hot_.bytes(); }
+
+  // --- stamps ---
+  // What the transactions from now on are stamped with. The author must stay valid until the next call.
+  void set_stamp(const wire::Stamp& stamp) { stamp_ = stamp; }
+  Stamps& stamps() { return stamps_; }
 
   // --- compaction ---------------------------------------------------------------------------------------------------------
   // Logical: reads below `revision` fail from now on, the scheduledCompactRev row is put. Errors: compacted, future.
@@ -230,6 +238,8 @@ class Store {
   KeyIndex index_;
   mutable HotValues hot_;
   HashCache hashes_;
+  Stamps stamps_{backend_};
+  wire::Stamp stamp_;
   mutable Statistics statistics_;
 
   int64_t current_ = 1;

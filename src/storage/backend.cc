@@ -158,8 +158,10 @@ class SealedRows final : public Changes {
   const std::string_view seal_;
 };
 
+// A stamp counts as a part of its revision.
 bool is_revision_or_lease(std::string_view key) {
-  return key.starts_with(static_cast<char>(Bucket::kKey)) || key.starts_with(static_cast<char>(Bucket::kLease));
+  const auto bucket = static_cast<Bucket>(key.front());
+  return bucket == Bucket::kKey || bucket == Bucket::kLease || bucket == Bucket::kStamps;
 }
 
 // Every commit replaces these rows.

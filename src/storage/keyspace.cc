@@ -26,6 +26,8 @@ std::string_view bucket_name(Bucket bucket) {
       return "members_removed";
     case Bucket::kMeta:
       return "meta";
+    case Bucket::kStamps:
+      return "stamps";
   }
   return "";
 }

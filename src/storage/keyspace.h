@@ -25,10 +25,11 @@ enum class Bucket : char {
   kMembers = 'h',
   kMembersRemoved = 'i',
   kMeta = 'j',
+  kStamps = 'k',  // ours: mvcc/stamps/stamp_rows.h. Go etcd carries it along and never reads it.
 };
 inline constexpr Bucket kBuckets[] = {Bucket::kAlarm,          Bucket::kAuth, Bucket::kAuthRoles, Bucket::kAuthUsers,
                                       Bucket::kCluster,        Bucket::kKey,  Bucket::kLease,     Bucket::kMembers,
-                                      Bucket::kMembersRemoved, Bucket::kMeta};
+                                      Bucket::kMembersRemoved, Bucket::kMeta, Bucket::kStamps};
 
 // The row `lastRequest` of bucket `meta` ties a store to its log (datadir/proof/last_request.h). No database gets it.
 inline constexpr std::string_view kLastRequestKey = "jlastRequest";

@@ -15,6 +15,8 @@
 #include <variant>
 #include <vector>
 
+#include "wire/stamp.h"
+
 namespace wire {
 
 // How deep messages and groups may nest below the outermost one. A txn level costs two. protobuf's C++ default is 100, Go's
@@ -163,6 +165,7 @@ struct RequestHeader {
   uint64_t id = 0;
   std::string_view username;
   uint64_t auth_revision = 0;
+  Stamp stamp;  // without an author if that is `username`
 };
 
 // An InternalRaftRequest: its header and one request, not parsed yet. When several are set (no member writes that) the one

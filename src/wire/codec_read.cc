@@ -277,6 +277,15 @@ bool read_fields(Reader& in, RequestHeader& out) {
       case varint_tag(3):
         out.auth_revision = in.take_varint();
         break;
+      case varint_tag(1001):
+        out.stamp.unix_ms = in.take_int64();
+        break;
+      case varint_tag(1002):
+        out.stamp.kind = in.take_enum<AuthorKind>();
+        break;
+      case bytes_tag(1003):
+        out.stamp.author = in.take_bytes();
+        break;
       default:
         in.skip(tag);
     }

@@ -194,6 +194,9 @@ void put_fields(Out& out, const RequestHeader& m) {
   out.number(1, m.id);
   out.bytes(2, m.username);
   out.number(3, m.auth_revision);
+  out.number(1001, wire_number(m.stamp.unix_ms));
+  out.number(1002, static_cast<uint64_t>(m.stamp.kind));
+  out.bytes(1003, m.stamp.author);
 }
 
 template <class Out>

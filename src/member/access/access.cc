@@ -306,7 +306,10 @@ std::optional<Identity> Access::identity_for_retry(const wire::RequestHeader& he
   if (!enabled() || header.auth_revision == 0) return std::nullopt;
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(header.username);
   if (!credentials || credentials->unchanged_since > header.auth_revision) return std::nullopt;
-  return Identity{std::string(header.username), store_.revision()};
+  return Identity{.user = std::string(header.username),
+                  .revision = store_.revision(),
+                  .author_kind = header.stamp.kind,
+                  .author = std::string(header.stamp.author)};
 }
 
 }  // namespace member

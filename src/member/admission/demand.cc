@@ -133,6 +133,8 @@ std::optional<RequestForm> request_form(std::string_view path) {
       {"/v3electionpb.Election/Leader", RequestForm::kScan},
       {"/browsepb.Browse/List", RequestForm::kScan},
       {"/browsepb.Browse/History", RequestForm::kScan},
+      {"/browsepb.Browse/Stamps", RequestForm::kScan},
+      {"/browsepb.Browse/FindTime", RequestForm::kScan},
       {"/browsepb.Browse/Usage", RequestForm::kScan},
   });
   const auto row = std::ranges::find(kForms, path, &Row::first);

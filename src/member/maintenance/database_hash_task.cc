@@ -3,7 +3,7 @@
 namespace member {
 
 DatabaseHashTask::DatabaseHashTask(std::shared_ptr<const storage::View> view)
-    : view_(std::move(view)), rows_(storage::bolt::rows_of(*view_)), hash_(storage::bolt::bucket_names()) {}
+    : view_(std::move(view)), rows_(storage::bolt::rows_of(*view_)), hash_(storage::bolt::hashed_bucket_names()) {}
 
 void DatabaseHashTask::read() {
   for (size_t bytes = 0; bytes < kReadBytesMax; bytes += kRowBytes + rows_->key().size() + rows_->value().size()) {

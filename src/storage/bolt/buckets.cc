@@ -99,8 +99,14 @@ uint32_t DatabaseHash::finish() {
   return crc_;
 }
 
+std::vector<std::string> hashed_bucket_names() {
+  std::vector<std::string> names = bucket_names();
+  std::erase(names, bucket_name(Bucket::kStamps));
+  return names;
+}
+
 bool left_out_of_hash(std::string_view bucket, std::string_view key) {
-  if (bucket != bucket_name(Bucket::kMeta)) return false;
+  if (bucket != bucket_name(Bucket::kMeta)) return bucket == bucket_name(Bucket::kStamps);
   // The last three kinds are ours alone: members written in Go hold none of them (member/access/tokens.cc, datadir/lineage.h,
   // cluster/v2_store.cc).
   return key == "consistent_index" || key == "term" || key == "storageVersion" || key == "authEnabledIndex" ||

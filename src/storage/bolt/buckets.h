@@ -1,4 +1,4 @@
-// Between the one keyspace of the store and etcd's database of ten buckets: rows of a view as the database has them, the
+// Between the one keyspace of the store and etcd's database: rows of a view as the database has them, the
 // checksum over them, and a foreign database's rows into an engine. Source: wire-and-disk 6.1, 6.9.
 #pragma once
 
@@ -43,6 +43,8 @@ class DatabaseHash {
   size_t entered_ = 0;  // names hashed so far
   uint32_t crc_ = 0;
 };
+// The buckets that Go etcd has too.
+std::vector<std::string> hashed_bucket_names();
 // Rows that Maintenance.Hash leaves out: they differ between healthy members.
 bool left_out_of_hash(std::string_view bucket, std::string_view key);
 

@@ -100,6 +100,7 @@ Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open(io::Disk& disk, con
   engine->size_bytes_ = (*reader)->size_bytes();
   if (!whole) (*reader)->skip_to(bucket_name(Bucket::kMeta));
   while ((*reader)->next()) {
+    if (!whole && (*reader)->bucket() > bucket_name(Bucket::kMeta)) break;
     if ((*reader)->bucket() != bucket_name(Bucket::kMeta)) continue;
     if (engine->meta_.size() == kMetaRowsMax) return Status(Code::kDataLoss, path + ": too many rows in bucket meta");
     engine->meta_.emplace(row_key(Bucket::kMeta, (*reader)->key()), (*reader)->value());

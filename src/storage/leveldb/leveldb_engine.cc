@@ -61,7 +61,7 @@ class RowOrder final : public leveldb::Comparator {
   // `stored_name` is the name in the existing manifest. New manifests get the current format's name.
   RowOrder(const LevelDbEnv& env, std::string stored_name) : env_(env), stored_name_(std::move(stored_name)) {}
   const char* Name() const override {
-    return stored_name_.empty() || env_.has_manifest() ? kStoreFormat3 : stored_name_.c_str();
+    return stored_name_.empty() || env_.has_manifest() ? kStoreFormat4 : stored_name_.c_str();
   }
   int Compare(const leveldb::Slice& a, const leveldb::Slice& b) const override { return compare_keys(to_view(a), to_view(b)); }
   void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {

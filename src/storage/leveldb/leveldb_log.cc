@@ -140,7 +140,8 @@ class Checker {
       const bool is_edit = manifest_.apply(reader.record());
       // Before any other finding: a later format may have other files and records.
       const std::string& format = manifest_.order;
-      if (!format.empty() && format != kStoreFormat1 && format != kStoreFormat2 && format != kStoreFormat3) {
+      if (!format.empty() && format != kStoreFormat1 && format != kStoreFormat2 && format != kStoreFormat3 &&
+          format != kStoreFormat4) {
         return Status(Code::kFailedPrecondition, "cannot open the store " + dir_ + " with this version of etcd: " + format);
       }
       if (!is_edit) {

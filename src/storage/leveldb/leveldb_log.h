@@ -16,12 +16,15 @@
 namespace storage {
 
 // A store records its format in the name of its comparator, whose order is always bytewise. LevelDB refuses an unknown name and
-// prints it. Format 1 keeps all values in the rows, and format 3 has other names for the logs (leveldb_records.h).
+// prints it. Format 1 keeps all values in the rows, format 3 has other names for the logs (leveldb_records.h), and format 4
+// has the bucket `stamps`.
 inline constexpr const char* kStoreFormat1 = "leveldb.BytewiseComparator";
 inline constexpr const char* kStoreFormat2 =
     "[the store has format 2: it needs the version of etcd that wrote it, or a later one]";
 inline constexpr const char* kStoreFormat3 =
     "[the store has format 3: it needs the version of etcd that wrote it, or a later one]";
+inline constexpr const char* kStoreFormat4 =
+    "[the store has format 4: it needs the version of etcd that wrote it, or a later one]";
 
 // kFailedPrecondition if the store has a later format. A missing or damaged store passes. Only reads.
 base::Status check_store_format(io::Disk& disk, const std::string& dir);

@@ -1,7 +1,10 @@
 #include "sim/checks/database_check.h"
 
+#include <format>
+
 #include "datadir/received_database.h"
 #include "datadir/store_head.h"
+#include "member/stamp_reader.h"
 #include "mvcc/revision.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/bolt/seal.h"
@@ -11,10 +14,15 @@
 
 namespace sim {
 
-Rows rows_after_compaction(const storage::View& view) {
+namespace {
+
+// Without the stamps, whose rows depend on how far a compaction has come.
+Rows rows_without_stamps(const storage::View& view) {
   Rows rows;
   const std::unique_ptr<storage::EngineIterator> row = view.iterate();
-  for (row->seek(std::string(1, '\0')); row->valid(); row->next()) rows.emplace(row->key(), row->value());
+  for (row->seek(std::string(1, '\0')); row->valid(); row->next()) {
+    if (row->key().front() != static_cast<char>(storage::Bucket::kStamps)) rows.emplace(row->key(), row->value());
+  }
   for (const char* name : {"consistent_index", "term", "lastRequest", "finishedCompactRev"}) {
     rows.erase(storage::row_key(storage::Bucket::kMeta, name));
   }
@@ -28,6 +36,21 @@ Rows rows_after_compaction(const storage::View& view) {
     if (!parsed || parsed->revision.main > compacted || !wire::parse(value, pair)) continue;
     rows.erase(std::exchange(newest[std::string(pair.key)], name));
     if (parsed->tombstone && parsed->revision.main < compacted) rows.erase(name);
+  }
+  return rows;
+}
+
+}  // namespace
+
+Rows rows_after_compaction(const storage::View& view) {
+  Rows rows = rows_without_stamps(view);
+  member::StampReader stamps(std::make_shared<const storage::View>(view));
+  for (auto& [name, value] : rows) {
+    const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(name);
+    if (!parsed) continue;
+    const base::Result<wire::Stamp> stamp = stamps.get(parsed->revision.main);
+    value += stamp.ok() ? std::format(" at {} by {} {}", stamp->unix_ms, static_cast<int>(stamp->kind), stamp->author)
+                        : stamp.status().to_string();
   }
   return rows;
 }

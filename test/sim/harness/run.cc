@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "member/stamp_reader.h"
 #include "member/access/access.h"
 #include "member/leases.h"
 #include "member/maintenance/maintainer.h"
@@ -104,7 +105,7 @@ class Story {
     const auto all_idle = [this] { return std::ranges::all_of(clients_, [](const auto& c) { return c->idle(); }); };
     if (!wait(kClientPatience + 3s, all_idle)) return cluster_.fail("a client's call has no end");
     world().run_for(kLeaseLateMax);  // All leases end meanwhile.
-    if (cluster_.failed() || !members_agree() || !watchers_have_heard() || !hashes_agree()) return;
+    if (cluster_.failed() || !members_agree() || !watchers_have_heard() || !hashes_agree() || !stamps_agree()) return;
     judge();
     if (!history_.for_validator || cluster_.failed()) return;
     if (std::string wrong = write_history(plan_.for_validator, cluster_, history_); !wrong.empty()) cluster_.fail(wrong);
@@ -305,6 +306,27 @@ class Story {
       for (const auto& [hash, members] : hashes) text += " members" + members + " have " + std::to_string(hash) + ";";
       cluster_.fail(text);
       return false;
+    }
+    return true;
+  }
+
+  // Each version that a member can still read has a time, and the same stamp on all members.
+  bool stamps_agree() {
+    std::map<int64_t, std::string> seen;
+    for (Machine* machine : present()) {
+      mvcc::Store& store = machine->node().components().store;
+      member::StampReader stamps(store.stamps().view());
+      for (mvcc::KeyIndex::Cursor at = store.index().begin(); at.valid(); at.next()) {
+        for (size_t i = at.record().cut(store.compact_revision()).dropped; i < at.record().versions(); ++i) {
+          const int64_t revision = at.record().version(i).main;
+          const base::Result<wire::Stamp> stamp = stamps.get(revision);
+          const std::string text =
+              stamp.ok() ? std::format("{} {} {}", stamp->unix_ms, static_cast<int>(stamp->kind), stamp->author) : "";
+          if (stamp.ok() && stamp->unix_ms > 0 && seen.try_emplace(revision, text).first->second == text) continue;
+          cluster_.fail(std::format("member {} has a wrong stamp for revision {}: {}", machine->number(), revision, text));
+          return false;
+        }
+      }
     }
     return true;
   }

@@ -170,7 +170,7 @@ class Machine final : public sim::SimMember {
   void record() {
     const member::Components& all = node_->components();
     if (all.consensus.is_mid_entry() || !applied_at_.emplace(all.commits.index(), clock_.now()).second) return;
-    states_[all.commits.index()].insert(sim::rows_after_compaction(*all.backend.view()));
+    states_[all.commits.index()].insert(sim::rows_after_compaction(*all.store.stamps().view()));
   }
 
   void check_file(io::Disk& disk) {
