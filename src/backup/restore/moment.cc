@@ -116,10 +116,10 @@ Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
       return invalid("--timeline is a name that `etcdutl backup list` prints, not \"" + flags.timeline + "\"");
   }
   if (flags.at.empty()) return moment;
-  moment.unix_ms = parse_time(flags.at);
-  if (!moment.unix_ms) moment.unix_ms = parse_relative_time(flags.at, now_ms);
-  if (moment.unix_ms) return moment;
-  return invalid("--at is a time like 2026-12-18T03:00:00Z, 2026-12-18T08:30:00+0530 or -10m, not \"" + flags.at + "\"");
+  const Result<int64_t> time = parse_time_flag("at", flags.at, now_ms);
+  if (!time.ok()) return time.status();
+  moment.unix_ms = *time;
+  return moment;
 }
 
 Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, uint64_t running_id) {

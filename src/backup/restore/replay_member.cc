@@ -14,7 +14,9 @@
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/replication/raft_driver.h"
+#include "member/stamp_reader.h"
 #include "mvcc/range_reader.h"
+#include "mvcc/request.h"
 #include "net/asio_loop.h"
 #include "net/run_until.h"
 #include "recovery/detached_node.h"
@@ -131,14 +133,27 @@ base::Status ReplayMember::read(const wire::RangeRequest& request, const VisitPa
   }
 }
 
+Result<std::string> ReplayMember::answer_range(std::string_view request) const {
+  Result<mvcc::Reply> reply = mvcc::execute_read(runtime_->node->components().store, wire::Op::kRange, request);
+  return reply.ok() ? Result<std::string>(std::move(reply->fields)) : reply.status();
+}
+
+Result<stamppb::StampsResponse> ReplayMember::stamps(const stamppb::StampsRequest& request) const {
+  mvcc::Store& store = runtime_->node->components().store;
+  return member::StampReader(store.stamps().view()).get_all(member::revisions_of(store.index(), request));
+}
+
 Status ReplayMember::read_events(int64_t first, int64_t last, const VisitEvent& visit) const {
+  member::StampReader stamps(runtime_->node->components().store.stamps().view());
   const std::unique_ptr<storage::EngineIterator> rows = runtime_->node->components().backend.view()->iterate_outlines();
   for (rows->seek(mvcc::RowKey({first, 0}, false).view()); rows->valid(); rows->next()) {
     const std::optional<mvcc::ParsedRowKey> row = mvcc::parse_row_key(rows->key());
     if (!row || row->revision.main > last) break;
     wire::KeyValue pair;
     if (!wire::parse(rows->value(), pair)) return Status(base::Code::kDataLoss, "a pair is damaged");
-    if (Status visited = visit(row->revision.main, row->tombstone, pair); !visited.ok()) return visited;
+    const Result<wire::Stamp> stamp = stamps.get(row->revision.main);
+    if (!stamp.ok()) return stamp.status();
+    if (Status visited = visit(row->revision.main, row->tombstone, pair, *stamp); !visited.ok()) return visited;
   }
   return rows->status();
 }

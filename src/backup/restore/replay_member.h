@@ -11,6 +11,7 @@
 #include "backup/sealed_file.h"
 #include "base/status.h"
 #include "raft/types.h"
+#include "stamp.pb.h"
 #include "storage/bolt/rows.h"
 #include "storage/engine.h"
 #include "storage/raft_state.h"
@@ -44,9 +45,13 @@ class ReplayMember {
   // 0, the current one or a kept one.
   using VisitPair = std::function<base::Status(std::string_view pair)>;
   base::Status read(const wire::RangeRequest& request, const VisitPair& visit) const;
+  // The fields of the response to an encoded Range request, without the header.
+  base::Result<std::string> answer_range(std::string_view request) const;
+  base::Result<stamppb::StampsResponse> stamps(const stamppb::StampsRequest& request) const;
   // Visits the puts and deletes of the kept revisions from `first` to `last`, in order. `pair` may lack its value, and has only
   // the key if that was deleted.
-  using VisitEvent = std::function<base::Status(int64_t revision, bool is_delete, const wire::KeyValue& pair)>;
+  using VisitEvent =
+      std::function<base::Status(int64_t revision, bool is_delete, const wire::KeyValue& pair, const wire::Stamp& stamp)>;
   base::Status read_events(int64_t first, int64_t last, const VisitEvent& visit) const;
   // Leaves `folder` like the data directory of a stopped member, but not synced. Must be the last call.
   void close();

@@ -87,11 +87,11 @@ GuardedWriter::GuardedWriter(const asio::any_io_executor& executor, ClusterApi& 
       one_ended_(executor) {}
 
 asio::awaitable<Status> GuardedWriter::compare(Batch& batch, Announce announce) {
-  std::vector<std::string_view> keys;
-  for (const KeyRevert& revert : batch) keys.emplace_back(revert.key);
+  std::vector<KeyAt> keys;
+  for (const KeyRevert& revert : batch) keys.push_back({revert.key});
   Batch kept;
   for (size_t at = 0; at < batch.size();) {
-    const Result<KeyReader::Pairs> pairs = co_await reader_.read_some(std::span(keys).subspan(at), 0);
+    const Result<KeyReader::Pairs> pairs = co_await reader_.read_some(std::span(keys).subspan(at));
     if (!pairs.ok()) co_return pairs.status();
     for (const std::optional<mvccpb::KeyValue>& now : *pairs) {
       KeyRevert& revert = batch[at++];
@@ -99,8 +99,8 @@ asio::awaitable<Status> GuardedWriter::compare(Batch& batch, Announce announce) 
         ++observer_.counts.unchanged;
       } else if (revert.expected_revision != (now ? now->mod_revision() : 0)) {
         observer_.skip(revert.key, SkipReason::kWrittenSince);
-      } else if (revert.has_lease_ended) {
-        observer_.skip(revert.key, SkipReason::kLeased);
+      } else if (revert.lease_skip) {
+        observer_.skip(revert.key, *revert.lease_skip);
       } else {
         if (announce == Announce::kYes) {
           observer_.on_planned(revert.key, now ? &now->value() : nullptr, revert.value ? &*revert.value : nullptr);

@@ -20,17 +20,21 @@ namespace client {
 
 enum class SkipReason : uint8_t {
   kWrittenSince,
-  kLeased,    // the lease has ended, or a restore leaves leased keys alone
-  kDenied,    // the user may not write the key
-  kTooLarge,  // with its comparison, the put exceeds the limit of a request
+  kLeased,         // the lease has ended, or a restore leaves leased keys alone
+  kDenied,         // the user may not write the key
+  kTooLarge,       // with its comparison, the put exceeds the limit of a request
+  kLeaseAlive,     // it was deleted, and its lease lives
+  kEarlierChange,  // only its newer changes are reverted; this adds to what else is counted for the key
 };
-inline constexpr size_t kSkipReasons = 4;
+inline constexpr size_t kSkipReasons = 6;
 // In the JSON output of an undo.
-inline constexpr std::array<const char*, kSkipReasons> kUndoSkipNames = {"written_since", "lease_ended", "denied", "too_large"};
+inline constexpr std::array<const char*, kSkipReasons> kUndoSkipNames = {"written_since", "lease_ended", "denied",
+                                                                         "too_large",     "lease_alive", "earlier_change"};
 
 struct RevertCounts {
   uint64_t restored = 0, removed = 0;
   uint64_t unchanged = 0;  // had their old state already
+  uint64_t unstamped = 0;  // changes, not keys: their stamps do not tell whether they are chosen
   std::array<uint64_t, kSkipReasons> skips = {};
 
   uint64_t& skipped(SkipReason reason) { return skips[static_cast<size_t>(reason)]; }
@@ -63,7 +67,7 @@ struct KeyRevert {
   int64_t expected_revision = 0;     // 0: the key must be absent
   std::optional<std::string> value;  // nullopt: the key is to be deleted
   int64_t lease = 0;
-  bool has_lease_ended = false;
+  std::optional<SkipReason> lease_skip = {};  // set if its lease forbids the write
 };
 
 struct WriteOptions {

@@ -12,6 +12,7 @@
 #include "net/timer_wait.h"
 #include "net/wake.h"
 #include "wire/etcd_errors.h"
+#include "wire/stamp.h"
 
 namespace client {
 
@@ -27,12 +28,13 @@ constexpr base::Duration kProgressPauseMin = std::chrono::milliseconds(2), kProg
 constexpr base::Duration kReopenPause = std::chrono::milliseconds(250);
 constexpr int kReopensWithoutEventMax = 40;  // outlasts an election
 constexpr size_t kReadBytes = 1 << 20;
+constexpr size_t kStampKeyBytesMax = 256 << 10;  // gRPC admits that whatever --max-request-bytes is
 // The sizes of values are unknown until they are read, so reads start small and grow by this factor.
 constexpr int kReadGrowth = 4;
 constexpr int kReadShrinkage = 8;  // after a read that was too large
 constexpr int64_t kSpanPageKeysFirst = 8, kSpanPageKeysMax = 10'000;
 
-Status wrong_result_count() { return Status(Code::kInternal, "the response to a transaction has the wrong number of results"); }
+Status wrong_result_count() { return Status(Code::kInternal, "a response has the wrong number of results"); }
 
 // A request that reads nothing but the revision in the header, and fails if `revision` is compacted.
 TxnRequest probe_request(const KeySpan& readable, int64_t revision) {
@@ -46,7 +48,8 @@ TxnRequest probe_request(const KeySpan& readable, int64_t revision) {
 
 KeyEvent key_event_of(const mvccpb::Event& event) {
   const mvccpb::KeyValue& pair = event.kv();
-  return KeyEvent::of(pair.key(), pair.mod_revision(), event.type() == mvccpb::Event::DELETE, pair.version());
+  const KeyEvent::Kind kind = KeyEvent::kind_of(event.type() == mvccpb::Event::DELETE, pair.version());
+  return {pair.key(), pair.mod_revision(), kind, pair.version(), pair.value()};
 }
 
 Status cancel_status(const etcdserverpb::WatchResponse& response) {
@@ -57,6 +60,24 @@ Status cancel_status(const etcdserverpb::WatchResponse& response) {
 }  // namespace
 
 KeySpan KeySpan::of_prefix(const std::string& prefix) { return {prefix, base::end_of_prefix(prefix)}; }
+
+asio::awaitable<Result<stamppb::StampsResponse>> read_stamps(History& history, std::vector<KeyAt> keys) {
+  stamppb::StampsResponse all;
+  for (size_t next = 0; next < keys.size();) {
+    stamppb::StampsRequest request;
+    for (size_t bytes = 0; next < keys.size() && request.keys_size() < wire::kStampsPerCallMax; ++next) {
+      bytes += keys[next].key.size();
+      if (bytes > kStampKeyBytesMax && !request.keys().empty()) break;
+      request.add_keys(keys[next].key.data(), keys[next].key.size());
+      request.add_revisions(keys[next].revision);
+    }
+    const Result<stamppb::StampsResponse> some = co_await history.stamps(std::move(request));
+    if (!some.ok()) co_return some.status();
+    all.MergeFrom(*some);
+    if (std::cmp_not_equal(all.stamps_size(), next)) co_return wrong_result_count();
+  }
+  co_return all;
+}
 
 // --- the cluster's history ---
 
@@ -72,6 +93,10 @@ struct LiveHistory::Watch {
 };
 
 asio::awaitable<Result<TxnResponse>> LiveHistory::read(TxnRequest ranges) { return cluster_.read(std::move(ranges)); }
+
+asio::awaitable<Result<stamppb::StampsResponse>> LiveHistory::stamps(stamppb::StampsRequest request) {
+  return cluster_.stamps(std::move(request));
+}
 
 asio::awaitable<Status> LiveHistory::events(EventQuery query, Visit visit) {
   if (query.first > query.last) co_return Status();
@@ -94,16 +119,21 @@ asio::awaitable<Status> LiveHistory::watch_once(const EventQuery& query, Positio
   if (!opened.ok()) co_return opened.status();
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   Watch watch(executor, std::move(*opened));
+  // Revision 1 has no events, so bounds() asks for it only to be refused.
+  if (!watch.opened.distrust.ok() && query.last > 1) {
+    watch.opened.stream->cancel();
+    co_return watch.opened.distrust;
+  }
   etcdserverpb::WatchRequest request;
   etcdserverpb::WatchCreateRequest& create = *request.mutable_create_request();
   create.set_key(query.keys.key());
-  create.set_range_end(query.keys.range_end());
+  if (!query.keys.is_one_key()) create.set_range_end(query.keys.range_end());
   create.set_start_revision(next.revision);
-  create.set_fragment(watch.opened.wants_fragments);
+  create.set_fragment(watch.opened.wants_fragments || query.keys.is_one_key());
   if (query.only_deletes) create.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
   net::spawn(executor, "progress requests", poll_progress(watch));
   (void)co_await watch.opened.stream->write(request.SerializeAsString());  // The next read fails too, and has the reason.
-  const Status status = co_await receive(watch, query.last, next, visit);
+  const Status status = co_await receive(watch, query, next, visit);
   watch.has_ended = true;
   watch.timer.cancel();
   watch.opened.stream->cancel();
@@ -134,7 +164,23 @@ asio::awaitable<void> LiveHistory::poll_progress(Watch& watch) {
   watch.poller_ended.notify();
 }
 
-asio::awaitable<Status> LiveHistory::receive(Watch& watch, int64_t last, Position& next, const Visit& visit) {
+// One for each revision of the response, up to `last`.
+asio::awaitable<Result<stamppb::StampsResponse>> LiveHistory::stamps_of(const etcdserverpb::WatchResponse& response,
+                                                                        int64_t last) {
+  std::vector<KeyAt> keys;
+  for (const mvccpb::Event& event : response.events()) {
+    const int64_t revision = event.kv().mod_revision();
+    if (revision <= last && (keys.empty() || keys.back().revision != revision)) keys.push_back({event.kv().key(), revision});
+  }
+  const int64_t first = keys.empty() ? INT64_MAX : keys.front().revision;
+  Result<stamppb::StampsResponse> found = co_await read_stamps(*this, std::move(keys));
+  if (found.ok() && found->oldest() > first)
+    co_return Status(Code::kOutOfRange, std::string(wire::etcd_errors::kCompacted.text));
+  co_return found;
+}
+
+asio::awaitable<Status> LiveHistory::receive(Watch& watch, const EventQuery& query, Position& next, const Visit& visit) {
+  const int64_t last = query.last;
   size_t repeated = next.visited;
   etcdserverpb::WatchResponse response;
   for (;;) {
@@ -148,8 +194,13 @@ asio::awaitable<Status> LiveHistory::receive(Watch& watch, int64_t last, Positio
       compacted_ = std::max(compacted_, response.compact_revision());
       co_return cancel_status(response);
     }
-    int64_t reached = is_progress(response) ? response.header().revision() : 0;
+    Result<stamppb::StampsResponse> stamps = stamppb::StampsResponse();
+    if (query.with_stamps) stamps = co_await stamps_of(response, last);
+    if (!stamps.ok()) co_return stamps.status();
+    int64_t reached = is_progress(response) && watch.opened.distrust.ok() ? response.header().revision() : 0;
+    int stamp = -1;
     for (const mvccpb::Event& event : response.events()) {
+      if (event.kv().mod_revision() != reached) ++stamp;
       reached = event.kv().mod_revision();
       if (reached > last) co_return Status();
       if (reached != next.revision) {
@@ -160,15 +211,17 @@ asio::awaitable<Status> LiveHistory::receive(Watch& watch, int64_t last, Positio
         continue;
       }
       ++next.visited;
-      if (Status visited = visit(key_event_of(event)); !visited.ok()) co_return visited;
+      KeyEvent change = key_event_of(event);
+      if (query.with_stamps) change.stamp = &stamps->stamps(stamp);
+      if (Status visited = visit(change); !visited.ok()) co_return visited;
     }
     // Only fragments divide a revision.
     if (reached >= last && !response.fragment()) co_return Status();
   }
 }
 
-asio::awaitable<Result<int64_t>> LiveHistory::current_revision(KeySpan readable) {
-  const Result<TxnResponse> response = co_await cluster_.read(probe_request(readable, 0));
+asio::awaitable<Result<int64_t>> LiveHistory::current_revision(KeySpan readable, int64_t needed) {
+  const Result<TxnResponse> response = co_await cluster_.read(probe_request(readable, needed));
   if (!response.ok()) co_return response.status();
   co_return response->header().revision();
 }
@@ -190,11 +243,11 @@ asio::awaitable<Result<LiveHistory::Bounds>> LiveHistory::bounds(KeySpan readabl
 
 // --- values ---
 
-asio::awaitable<Result<KeyReader::Pairs>> KeyReader::read_some(std::span<const std::string_view> keys, int64_t revision) {
+asio::awaitable<Result<KeyReader::Pairs>> KeyReader::read_some(std::span<const KeyAt> keys) {
   for (;;) {
     const size_t count = std::min({keys.size(), keys_next_, keys_max_});
     TxnRequest request;
-    for (const std::string_view key : keys.first(count)) {
+    for (const auto& [key, revision] : keys.first(count)) {
       etcdserverpb::RangeRequest& range = *request.add_success()->mutable_request_range();
       range.set_key(key.data(), key.size());
       range.set_revision(revision);

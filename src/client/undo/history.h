@@ -1,5 +1,5 @@
-// Reads the past of a cluster: the values at a revision, and which keys the revisions touched. The source is the cluster's own
-// history, or a backup. Owner: the loop of the caller.
+// Reads the past of a cluster: the values at a revision, and the changes with their times and authors. The source is the
+// cluster's own history, or a backup. Owner: the loop of the caller.
 #pragma once
 
 #include <asio.hpp>
@@ -28,23 +28,34 @@ struct KeySpan {
   // As requests encode them.
   std::string key() const { return begin.empty() ? std::string(1, '\0') : begin; }
   std::string range_end() const { return end.empty() ? std::string(1, '\0') : end; }
+  bool is_one_key() const { return !begin.empty() && end == begin + '\0'; }
 };
 
 struct KeyEvent {
   enum class Kind : uint8_t { kCreated, kChanged, kDeleted };
-  std::string_view key;  // valid during the visit
+  // The views and the stamp are valid during the visit.
+  std::string_view key;
   int64_t revision = 0;
   Kind kind = Kind::kCreated;
+  int64_t version = 0;
+  std::string_view value = {};  // a backup may leave out a long one
+  const stamppb::Stamp* stamp = &stamppb::Stamp::default_instance();
 
-  static KeyEvent of(std::string_view key, int64_t revision, bool is_delete, int64_t version) {
-    return {key, revision, is_delete ? Kind::kDeleted : version == 1 ? Kind::kCreated : Kind::kChanged};
+  static Kind kind_of(bool is_delete, int64_t version) {
+    return is_delete ? Kind::kDeleted : version == 1 ? Kind::kCreated : Kind::kChanged;
   }
+};
+
+struct KeyAt {
+  std::string_view key;
+  int64_t revision = 0;  // 0: now
 };
 
 struct EventQuery {
   KeySpan keys;
   int64_t first = 0, last = 0;  // revisions, both included; `last` is not in the future
   bool only_deletes = false;
+  bool with_stamps = false;
 };
 
 class History {
@@ -56,7 +67,18 @@ class History {
   // Visits the events in revision order, until `visit` returns an error.
   using Visit = std::function<base::Status(const KeyEvent&)>;
   virtual asio::awaitable<base::Status> events(EventQuery query, Visit visit) = 0;
+  // As ClusterApi::stamps().
+  virtual asio::awaitable<base::Result<stamppb::StampsResponse>> stamps(stamppb::StampsRequest request) = 0;
+
+  // The revisions that can be read. `readable` is any span that the user may read.
+  struct Bounds {
+    int64_t oldest = 1, current = 1;
+  };
+  virtual asio::awaitable<base::Result<Bounds>> bounds(KeySpan readable) = 0;
 };
+
+// For each key, the stamp of its last change up to the revision, in as many calls as that takes.
+asio::awaitable<base::Result<stamppb::StampsResponse>> read_stamps(History& history, std::vector<KeyAt> keys);
 
 // What the cluster has not compacted. For anything older, the calls fail with wire::etcd_errors::kCompacted.
 class LiveHistory final : public History {
@@ -65,13 +87,10 @@ class LiveHistory final : public History {
 
   asio::awaitable<base::Result<etcdserverpb::TxnResponse>> read(etcdserverpb::TxnRequest ranges) override;
   asio::awaitable<base::Status> events(EventQuery query, Visit visit) override;
-
-  // The revisions that can be read. `readable` is any span that the user may read.
-  struct Bounds {
-    int64_t oldest = 1, current = 1;
-  };
-  asio::awaitable<base::Result<Bounds>> bounds(KeySpan readable);
-  asio::awaitable<base::Result<int64_t>> current_revision(KeySpan readable);
+  asio::awaitable<base::Result<stamppb::StampsResponse>> stamps(stamppb::StampsRequest request) override;
+  asio::awaitable<base::Result<Bounds>> bounds(KeySpan readable) override;
+  // Fails unless `needed` can be read.
+  asio::awaitable<base::Result<int64_t>> current_revision(KeySpan readable, int64_t needed = 0);
 
  private:
   struct Watch;
@@ -84,7 +103,8 @@ class LiveHistory final : public History {
   };
   asio::awaitable<base::Status> watch_once(const EventQuery& query, Position& next, const Visit& visit);
   static asio::awaitable<void> poll_progress(Watch& watch);
-  asio::awaitable<base::Status> receive(Watch& watch, int64_t last, Position& next, const Visit& visit);
+  asio::awaitable<base::Status> receive(Watch& watch, const EventQuery& query, Position& next, const Visit& visit);
+  asio::awaitable<base::Result<stamppb::StampsResponse>> stamps_of(const etcdserverpb::WatchResponse& response, int64_t last);
 
   ClusterApi& cluster_;
   int64_t compacted_ = 1;  // as the last cancelled watch reported it
@@ -95,9 +115,9 @@ class KeyReader {
  public:
   KeyReader(History& history, size_t keys_max) : history_(history), keys_max_(keys_max) {}
 
-  // The pairs of the first few of `keys`, at least one, at `revision` (0: now). REQUIRES: `keys` is not empty.
+  // The pairs of the first few of `keys`, at least one. REQUIRES: `keys` is not empty.
   using Pairs = std::vector<std::optional<mvccpb::KeyValue>>;
-  asio::awaitable<base::Result<Pairs>> read_some(std::span<const std::string_view> keys, int64_t revision);
+  asio::awaitable<base::Result<Pairs>> read_some(std::span<const KeyAt> keys);
 
  private:
   History& history_;

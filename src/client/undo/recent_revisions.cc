@@ -24,7 +24,7 @@ Status summarize(Summaries& summaries, size_t limit, const KeyEvent& event) {
   RevisionSummary& summary = at->second;
   summary.revision = event.revision;
   std::string& prefix = summary.common_prefix;
-  if (is_new) prefix = event.key;
+  if (is_new) prefix = summary.first_key = event.key;
   if (!event.key.starts_with(prefix)) prefix.erase(std::ranges::mismatch(prefix, event.key).in1, prefix.end());
   summary.sample.add(event.key);
   using enum KeyEvent::Kind;
@@ -42,15 +42,20 @@ asio::awaitable<Result<Summaries>> summarize_revisions(History& history, const R
     const Status status = co_await history.events(std::move(events), visit);
     if (!status.ok()) co_return status;
   }
+  if (!query.with_stamps) co_return summaries;
+  std::vector<KeyAt> keys;
+  for (const auto& [revision, summary] : summaries) keys.push_back({summary.first_key, revision});
+  const Result<stamppb::StampsResponse> found = co_await read_stamps(history, std::move(keys));
+  if (!found.ok()) co_return found.status();
+  for (int next = 0; auto& [revision, summary] : summaries) summary.stamp = found->stamps(next++);
   co_return summaries;
 }
 
 }  // namespace
 
 // A watch only runs forwards, so this searches ever larger runs of revisions, each ending where the previous one began.
-asio::awaitable<Result<RecentRevisions>> recent_revisions(ClusterApi& cluster, RevisionQuery query) {
-  LiveHistory history(cluster);
-  Result<LiveHistory::Bounds> bounds = co_await history.bounds(query.keys.front());
+asio::awaitable<Result<RecentRevisions>> recent_revisions(History& history, RevisionQuery query) {
+  Result<History::Bounds> bounds = co_await history.bounds(query.keys.front());
   if (!bounds.ok()) co_return bounds.status();
   RecentRevisions recent;
   recent.current = bounds->current;

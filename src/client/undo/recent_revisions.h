@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "base/status.h"
-#include "client/undo/cluster_api.h"
 #include "client/undo/history.h"
 #include "client/undo/key_sample.h"
 
@@ -22,6 +21,7 @@ struct RevisionQuery {
   int64_t before = 0;  // only lower revisions; 0: all
   size_t limit = 20;   // at least 1
   int64_t after = 0;   // only higher revisions, for a caller that polls
+  bool with_stamps = false;
 };
 
 struct RevisionSummary {
@@ -29,6 +29,8 @@ struct RevisionSummary {
   int64_t deleted = 0, changed = 0, created = 0;
   std::string common_prefix;  // of its keys
   KeySample sample;
+  std::string first_key;
+  stamppb::Stamp stamp;
 
   int64_t keys() const { return deleted + changed + created; }
 };
@@ -40,6 +42,6 @@ struct RecentRevisions {
   int64_t current = 0;                     // the cluster's revision when the search began
 };
 
-asio::awaitable<base::Result<RecentRevisions>> recent_revisions(ClusterApi& cluster, RevisionQuery query);
+asio::awaitable<base::Result<RecentRevisions>> recent_revisions(History& history, RevisionQuery query);
 
 }  // namespace client

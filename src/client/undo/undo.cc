@@ -1,13 +1,14 @@
 // An undo works on one window of keys at a time: the lowest touched keys that fit in kWindowBytesMax.
 //
 //   revision   first-1 | first ... last | ... checked | ... our transactions
-//              old       1. which keys    2. deletes    3. writes that compare; 4. deletes again
+//                        1. which keys    2. deletes    3. writes that compare; 4. deletes again
 //
 // A comparison detects any later write to a key, except one that leaves an absent key absent: a put followed by a delete. So
 // step 2 looks for deletes in the history. Step 4 finds those that raced with step 3, and deletes such a key again.
 //
-// A watch costs the member all events of its revisions, whatever its keys, so later windows do not repeat it. Their step 1
-// compares the keys of two revisions, and their step 2 begins where an earlier one has left off.
+// A watch costs the member all events of its revisions, whatever its keys, so later windows avoid it. If all changes from the
+// first to the last revision were in the set, their step 1 compares the keys of two revisions. Their step 2 begins where an
+// earlier one has left off.
 #include "client/undo/undo.h"
 
 #include <algorithm>
@@ -26,14 +27,15 @@ using base::Status;
 namespace {
 
 constexpr size_t kWindowBytesMax = 32 << 20;
-constexpr size_t kWindowEntryBytes = 128;  // besides the key
+constexpr size_t kWindowEntryBytes = 144;  // besides the key
 constexpr size_t kKnownLeasesMax = 10'000;
 
 // The part of a span that the windows so far have left.
 struct Rest {
   KeySpan keys;
   bool is_first_window = true;
-  int64_t deletes_from = 0;  // none of the keys was deleted after the last revision of the undo and before this one
+  bool are_all_chosen = false;  // known after the first window: each change of the keys is in the set
+  int64_t deletes_from = 0;     // none of the keys was deleted after the last revision of the undo and before this one
 };
 
 class UndoWindow {
@@ -63,45 +65,64 @@ class UndoWindow {
   // What is left after run(), if anything.
   std::optional<Rest> rest() const {
     if (!is_full_) return std::nullopt;
-    return Rest{{keys_.end, rest_.keys.end}, false, rest_.deletes_from};
+    return Rest{{keys_.end, rest_.keys.end}, false, rest_.are_all_chosen, rest_.deletes_from};
   }
 
  private:
   struct Touched {
     int64_t expected_revision = 0;  // as in KeyRevert
     int64_t recreated_at = 0;       // by this undo
-    bool existed_before = false;
+    int64_t old_revision = 0;       // just before its newest run of changes in the set
+    bool existed_before = false;    // at that revision
+    bool is_overwritten = false;    // by a change that is not in the set
+    bool has_earlier_run = false;
   };
 
   // --- 1 ---
 
   asio::awaitable<Status> find_keys() {
-    asio::awaitable<Status> search = rest_.is_first_window ? find_keys_in_events() : find_keys_in_states();
+    asio::awaitable<Status> search = rest_.are_all_chosen ? find_keys_in_states() : find_keys_in_events();
     const Status status = co_await std::move(search);
-    std::erase_if(touched_, [this](const auto& entry) {
-      return entry.second.expected_revision == 0 ? !entry.second.existed_before : request_.only_deleted;
-    });
+    for (auto at = touched_.begin(); at != touched_.end() && status.ok();) {
+      auto& [key, touched] = *at;
+      if (touched.has_earlier_run) observer_.skip(key, SkipReason::kEarlierChange);
+      const bool cancels_out = touched.expected_revision == 0 && !touched.existed_before;
+      if (touched.is_overwritten) touched.expected_revision = KeyRevert::kDeletedSince;
+      at = cancels_out ? touched_.erase(at) : std::next(at);
+    }
     co_return status;
   }
 
   asio::awaitable<Status> find_keys_in_events() {
+    const ChangeSet& changes = request_.changes;
     std::string highest;
-    EventQuery query{keys_, request_.first, request_.last};
-    History::Visit visit = [this, &highest](const KeyEvent& event) {
+    bool are_all_chosen = true;
+    EventQuery query{keys_, changes.first(), changes.last(), false, changes.needs_stamps()};
+    History::Visit visit = [&](const KeyEvent& event) {
+      const ChangeSet::Match match = changes.match(event);
+      if (match == ChangeSet::Match::kUnknown && rest_.is_first_window) ++observer_.counts.unstamped;
+      if (match != ChangeSet::Match::kYes) {
+        are_all_chosen = false;
+        if (const auto found = touched_.find(event.key); found != touched_.end()) found->second.is_overwritten = true;
+        return observer_.on_progress();
+      }
       if (event.key > highest) highest = event.key;
       const int64_t revision = event.kind == KeyEvent::Kind::kDeleted ? 0 : event.revision;
-      if (!is_full_ || event.key < keys_.end) touch(event.key, revision, event.kind != KeyEvent::Kind::kCreated);
+      if (!is_full_ || event.key < keys_.end) {
+        touch(event.key, revision, event.revision - 1, event.kind != KeyEvent::Kind::kCreated);
+      }
       return observer_.on_progress();
     };
     const Status status = co_await history_.events(std::move(query), std::move(visit));
     rest_.keys.end = highest + '\0';
+    rest_.are_all_chosen = are_all_chosen;
     co_return status;
   }
 
   asio::awaitable<Status> find_keys_in_states() {
     constexpr auto kOmit = SpanReader::Values::kOmit;
-    SpanMerger states(SpanReader(history_, keys_, request_.first - 1, kOmit),
-                      SpanReader(history_, keys_, request_.last, kOmit));
+    const int64_t before = request_.changes.first() - 1;
+    SpanMerger states(SpanReader(history_, keys_, before, kOmit), SpanReader(history_, keys_, request_.changes.last(), kOmit));
     while (!is_full_) {
       Status status = observer_.on_progress();
       if (status.ok() && states.needs_pages()) status = co_await states.read_pages();
@@ -109,19 +130,21 @@ class UndoWindow {
       const std::optional<SpanMerger::Pairs> pairs = states.take();
       if (!pairs) break;
       const int64_t revision = pairs->now != nullptr ? pairs->now->mod_revision() : 0;
-      if (revision == 0 || revision >= request_.first) touch(pairs->key(), revision, pairs->old != nullptr);
+      if (revision == 0 || revision > before) touch(pairs->key(), revision, before, pairs->old != nullptr);
     }
     co_return Status();
   }
 
-  // `revision` 0: the key is deleted. `existed` counts only at its first call. A full window drops its highest keys.
-  void touch(std::string_view key, int64_t revision, bool existed) {
+  // `revision` 0: the key is deleted. The next two count only if this begins a run. A full window drops its highest keys.
+  void touch(std::string_view key, int64_t revision, int64_t old_revision, bool existed) {
     const size_t known = touched_.size();
     Touched& touched = touched_.try_emplace(touched_.end(), std::string(key))->second;
     touched.expected_revision = revision;
-    if (touched_.size() > known) {
+    if (touched_.size() > known) bytes_ += key.size() + kWindowEntryBytes;
+    if (touched_.size() > known || touched.is_overwritten) {
+      touched.has_earlier_run = std::exchange(touched.is_overwritten, false);
+      touched.old_revision = old_revision;
       touched.existed_before = existed;
-      bytes_ += key.size() + kWindowEntryBytes;
     }
     while (bytes_ > kWindowBytesMax && touched_.size() > 1) {
       is_full_ = true;
@@ -156,8 +179,9 @@ class UndoWindow {
 
   // Created keys are deleted first, because the others may need their room in a quota.
   asio::awaitable<Status> revert_all() {
-    std::vector<std::string_view> created, existing;
-    for (const auto& [key, touched] : touched_) (touched.existed_before ? existing : created).emplace_back(key);
+    std::vector<KeyAt> created, existing;
+    for (const auto& [key, touched] : touched_)
+      (touched.existed_before ? existing : created).push_back({key, touched.old_revision});
     Status status = co_await revert(created);
     if (status.ok()) status = co_await writer_.drain();
     if (status.ok()) status = co_await revert(existing);
@@ -165,9 +189,9 @@ class UndoWindow {
     co_return status;
   }
 
-  asio::awaitable<Status> revert(std::span<const std::string_view> keys) {
+  asio::awaitable<Status> revert(std::span<const KeyAt> keys) {
     while (!keys.empty()) {
-      Result<KeyReader::Pairs> old = co_await old_values_.read_some(keys, request_.first - 1);
+      Result<KeyReader::Pairs> old = co_await old_values_.read_some(keys);
       if (!old.ok()) co_return old.status();
       GuardedWriter::Batch batch = reverts_of(keys, *old);
       keys = keys.subspan(batch.size());
@@ -182,11 +206,11 @@ class UndoWindow {
     co_return Status();
   }
 
-  GuardedWriter::Batch reverts_of(std::span<const std::string_view> keys, KeyReader::Pairs& old) const {
+  GuardedWriter::Batch reverts_of(std::span<const KeyAt> keys, KeyReader::Pairs& old) const {
     GuardedWriter::Batch batch(old.size());
-    auto touched = touched_.find(keys[0]);
+    auto touched = touched_.find(keys[0].key);
     for (size_t i = 0; i < batch.size(); ++i) {
-      while (touched->first != keys[i]) ++touched;
+      while (touched->first != keys[i].key) ++touched;
       batch[i].key = touched->first;
       batch[i].expected_revision = touched->second.expected_revision;
       std::optional<mvccpb::KeyValue>& pair = old[i];
@@ -211,9 +235,13 @@ class UndoWindow {
         if (!lease.ok()) co_return lease.status();
         lease_lives_[next.lease] = lease->ttl() >= 0;
       }
-      if (lease_lives_[next.lease]) continue;
-      next.has_lease_ended = !request_.drops_ended_leases;
-      if (request_.drops_ended_leases) next.lease = 0;
+      if (lease_lives_[next.lease]) {
+        if (next.expected_revision == 0 && request_.spares_deleted_leased) next.lease_skip = SkipReason::kLeaseAlive;
+      } else if (request_.drops_ended_leases) {
+        next.lease = 0;
+      } else {
+        next.lease_skip = SkipReason::kLeased;
+      }
     }
     if (!must_compare) co_return Status();
     const auto announce = announces ? GuardedWriter::Announce::kYes : GuardedWriter::Announce::kNo;
@@ -282,8 +310,9 @@ class UndoWindow {
 
 asio::awaitable<Status> undo(ClusterApi& cluster, History& history, UndoRequest request, RevertObserver& observer) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  if (request.changes.empty()) co_return Status();
   for (const KeySpan& keys : request.keys) {
-    for (std::optional<Rest> rest = Rest{keys, true, request.last + 1}; rest;) {
+    for (std::optional<Rest> rest = Rest{keys, true, false, request.changes.last() + 1}; rest;) {
       UndoWindow window(executor, cluster, history, request, observer, std::move(*rest));
       const Status status = co_await window.run();
       if (!status.ok()) co_return status;

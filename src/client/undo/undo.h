@@ -1,4 +1,4 @@
-// Reverts what some revisions did, or returns keys to their state at a revision. Both use only ordinary transactions, hold a
+// Reverts a set of changes, or returns keys to their state at a revision. Both use only ordinary transactions, hold a
 // bounded part of the keys in memory, and can be run again after any error. Owner: the loop of the caller.
 #pragma once
 
@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "client/undo/change_set.h"
 #include "client/undo/cluster_api.h"
 #include "client/undo/guarded_writer.h"
 #include "client/undo/history.h"
@@ -14,16 +15,16 @@
 namespace client {
 
 struct UndoRequest {
-  int64_t first = 0, last = 0;      // revisions, both included; 1 < first, and `last` is not in the future
-  std::vector<KeySpan> keys;        // disjoint; the user may read them
-  bool only_deleted = false;        // only the keys that are absent at `last`
-  bool drops_ended_leases = false;  // a key whose lease has ended is written without one, instead of being skipped
-  bool announces = false;           // on_planned() is wanted, which costs a read of each key; a dry run implies it
+  ChangeSet changes;                   // none of its revisions is in the future
+  std::vector<KeySpan> keys;           // disjoint; the user may read them
+  bool spares_deleted_leased = false;  // such keys may be locks that were released on purpose
+  bool drops_ended_leases = false;     // a key whose lease has ended is written without one, instead of being skipped
+  bool announces = false;              // on_planned() is wanted, which costs a read of each key; a dry run implies it
   WriteOptions write;
 };
 
-// Gives each key that the revisions touched its state from before `first`, unless it was written after `last`. `history` must
-// reach from the revision before `first` to the present.
+// Takes each key back through its newest changes for as long as they are in the set. Reports a key as skipped if its newest
+// change is not in the set, or an earlier one of the set is left. `history` must reach from before the set to the present.
 asio::awaitable<base::Status> undo(ClusterApi& cluster, History& history, UndoRequest request, RevertObserver& observer);
 
 struct RestoreRequest {

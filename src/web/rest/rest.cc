@@ -7,8 +7,10 @@
 #include "base/flags.h"
 #include "base/text/percent.h"
 #include "base/text/split.h"
+#include "base/text/utc_time.h"
 #include "base/text/utf8.h"
 #include "browse.pb.h"
+#include "client/stamp_text.h"
 #include "cluster/config.h"
 #include "member/access/access.h"
 #include "member/environment.h"
@@ -117,7 +119,27 @@ std::string_view content_type_of(std::string_view value) {
   return text ? "text/plain; charset=utf-8" : "application/octet-stream";
 }
 
-void send_value(const RestRequest& request, const Precondition& precondition, std::string_view message) {
+// The time and the author only add to a response, so an error in reading them does not fail it.
+void send_with_stamp(const RestRequestPtr& request, int64_t revision, HttpResponse response) {
+  stamppb::StampsRequest ask;
+  ask.add_keys(request->key);
+  ask.add_revisions(revision);
+  ask.set_serializable(true);  // This member has just read that revision.
+  const auto held = std::make_shared<HttpResponse>(std::move(response));
+  call(request->site, request, "/browsepb.Browse/Stamps", ask.SerializeAsString(), [request, held](const LocalAnswer& answer) {
+    stamppb::StampsResponse found;
+    if (answer.status.ok() && found.ParseFromString(answer.message) && found.stamps_size() == 1) {
+      const stamppb::Stamp& stamp = found.stamps(0);
+      const std::string author = client::author_text(stamp);
+      if (stamp.unix_ms() != 0) held->headers.append("X-Etcd-Time", base::utc_time_text(stamp.unix_ms()));
+      if (!author.empty()) held->headers.append("X-Etcd-Author", base::percent_encoded(author, ":@"));
+    }
+    request->finish(std::move(*held));
+  });
+}
+
+void send_value(const RestRequestPtr& asked, const Precondition& precondition, std::string_view message) {
+  const RestRequest& request = *asked;
   wire::ResponseHeader header;
   wire::KeyValue pair;
   const bool found = first_pair(message, &header, &pair);
@@ -143,7 +165,7 @@ void send_value(const RestRequest& request, const Precondition& precondition, st
   response.headers.append("X-Etcd-Create-Revision", std::to_string(pair.create_revision));
   response.headers.append("X-Etcd-Version", std::to_string(pair.version));
   if (pair.lease != 0) response.headers.append("X-Etcd-Lease", base::hex(static_cast<uint64_t>(pair.lease)));
-  request.finish(std::move(response));
+  send_with_stamp(asked, revision, std::move(response));
 }
 
 // The headers depend on the whole value, so it is collected first. That waits while the connection has unread values.
@@ -160,7 +182,7 @@ asio::awaitable<void> collect_value(RestRequestPtr request, Precondition precond
     if (!account.has_response_backlog()) slot = co_await take_value_slot(request);
   }
   const Result<std::string> message = co_await read_all_chunks(std::move(source));
-  message.ok() ? send_value(*request, precondition, *message) : request->fail(message.status());
+  message.ok() ? send_value(request, precondition, *message) : request->fail(message.status());
 }
 
 void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revision) {
@@ -173,7 +195,7 @@ void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revis
   call(site, request, "/etcdserverpb.KV/Range", wire::encode(range),
        [site, request, precondition = *precondition](LocalAnswer answer) {
          if (!answer.status.ok()) return request->fail(answer.status);
-         if (!answer.source) return send_value(*request, precondition, answer.message);
+         if (!answer.source) return send_value(request, precondition, answer.message);
          auto source = std::make_shared<SourceReader>(site->home.get_executor(), std::move(answer.source), request->http());
          net::spawn(site->home.get_executor(), "rest value", collect_value(request, precondition, std::move(source)));
        });
@@ -291,7 +313,7 @@ void list_pairs(const SitePtr& site, const RestRequestPtr& request, int64_t revi
   });
 }
 
-std::string print_folder(const browsepb::ListResponse& list, bool as_text) {
+std::string print_folder(const browsepb::ListResponse& list, const stamppb::StampsResponse& stamps, bool as_text) {
   if (as_text) {
     std::string out;
     for (const browsepb::Entry& entry : list.entries()) out.append(escape_path(entry.name())).push_back('\n');
@@ -299,7 +321,7 @@ std::string print_folder(const browsepb::ListResponse& list, bool as_text) {
   }
   base::JsonWriter json;
   json.begin_object().field("revision", list.header().revision()).key("entries").begin_array();
-  for (const browsepb::Entry& entry : list.entries()) {
+  for (int next = 0; const browsepb::Entry& entry : list.entries()) {
     json.new_line();
     if (entry.folder()) {
       json.begin_object().bytes_field("folder", entry.name()).field("keys", entry.keys()).end_object();
@@ -309,7 +331,7 @@ std::string print_folder(const browsepb::ListResponse& list, bool as_text) {
       pair.create_revision = entry.create_revision();
       pair.mod_revision = entry.mod_revision();
       pair.version = entry.version();
-      write_pair(pair, false, json);
+      write_pair(pair, false, json, next < stamps.stamps_size() ? &stamps.stamps(next++) : nullptr);
     }
   }
   if (!list.entries().empty()) json.new_line();
@@ -324,6 +346,21 @@ browsepb::ListRequest folder_request(const RestRequest& request, int64_t limit) 
   list.set_limit(limit);
   list.set_serializable(request.flag("serializable"));
   return list;
+}
+
+// For the keys of the page. None if they cannot be read.
+asio::awaitable<stamppb::StampsResponse> stamps_of_page(RestRequestPtr request, const browsepb::ListResponse& page) {
+  stamppb::StampsRequest ask;
+  ask.set_serializable(true);
+  for (const browsepb::Entry& entry : page.entries()) {
+    if (entry.folder()) continue;
+    ask.add_keys(entry.name());
+    ask.add_revisions(entry.mod_revision());
+  }
+  const LocalAnswer answer = co_await call_service(request->site, request, "/browsepb.Browse/Stamps", ask.SerializeAsString());
+  stamppb::StampsResponse found;
+  if (answer.status.ok()) found.ParseFromString(answer.message);
+  co_return found;
 }
 
 // The query that continues after `page`. REQUIRES: the page has entries.
@@ -347,7 +384,9 @@ asio::awaitable<void> list_folder(SitePtr site, RestRequestPtr request, int64_t 
     if (!read.ok() && !streaming) request->fail(read);
     if (!read.ok()) co_return;
     const bool more = page.more() && !page.entries().empty();
-    std::string body = print_folder(page, as_text);
+    stamppb::StampsResponse stamps;
+    if (!as_text) stamps = co_await stamps_of_page(request, page);
+    std::string body = print_folder(page, stamps, as_text);
     if (!streaming && !(more && lists_all)) {
       HttpResponse response = with_body(std::string(list_content_type(*request)), std::move(body));
       if (more) {

@@ -7,6 +7,7 @@
 #include "base/flags.h"
 #include "base/text/prefix.h"
 #include "base/text/split.h"
+#include "client/stamp_text.h"
 #include "member/errors.h"
 #include "member/read_slots.h"
 #include "mvcc/request.h"
@@ -275,13 +276,14 @@ void RestRequest::fail(int http_status, const Status& status, int64_t revision) 
 
 std::string etag(int64_t revision) { return '"' + std::to_string(revision) + '"'; }
 
-void write_pair(const wire::KeyValue& pair, bool with_value, base::JsonWriter& json) {
+void write_pair(const wire::KeyValue& pair, bool with_value, base::JsonWriter& json, const stamppb::Stamp* stamp) {
   json.begin_object().bytes_field("key", pair.key);
   if (with_value) json.bytes_field("value", pair.value);
   if (pair.create_revision != 0) json.field("create_revision", pair.create_revision);
   if (pair.mod_revision != 0) json.field("mod_revision", pair.mod_revision);
   if (pair.version != 0) json.field("version", pair.version);
   if (pair.lease != 0) json.field("lease", base::hex(static_cast<uint64_t>(pair.lease)));
+  if (stamp != nullptr) client::write_stamp(*stamp, json);
   json.end_object();
 }
 

@@ -75,7 +75,7 @@ KeySpan span_of_prefix(const std::string& prefix);
 
 std::string etag(int64_t revision);
 // {"key":...,"value":...,"mod_revision":...} and so on.
-void write_pair(const wire::KeyValue& pair, bool with_value, base::JsonWriter& json);
+void write_pair(const wire::KeyValue& pair, bool with_value, base::JsonWriter& json, const stamppb::Stamp* stamp = nullptr);
 
 // A watch as server-sent events.
 void serve_events(std::shared_ptr<RestSite> site, RestRequestPtr request);

@@ -79,6 +79,10 @@ asio::awaitable<Result<etcdserverpb::LeaseTimeToLiveResponse>> LocalCluster::tim
                                                      SIZE_MAX);
 }
 
+asio::awaitable<Result<stamppb::StampsResponse>> LocalCluster::stamps(stamppb::StampsRequest request) {
+  return call<stamppb::StampsResponse>("/browsepb.Browse/Stamps", request.SerializeAsString(), SIZE_MAX);
+}
+
 asio::awaitable<Result<client::ClusterApi::WatchStream>> LocalCluster::open_watch() {
   if (Status wanted = check_wanted(); !wanted.ok()) co_return wanted;
   WatchStream opened;

@@ -21,6 +21,7 @@ class LocalCluster final : public client::ClusterApi {
   asio::awaitable<base::Result<etcdserverpb::TxnResponse>> read(etcdserverpb::TxnRequest ranges) override;
   asio::awaitable<base::Result<etcdserverpb::TxnResponse>> write(etcdserverpb::TxnRequest request) override;
   asio::awaitable<base::Result<etcdserverpb::LeaseTimeToLiveResponse>> time_to_live(int64_t lease) override;
+  asio::awaitable<base::Result<stamppb::StampsResponse>> stamps(stamppb::StampsRequest request) override;
   asio::awaitable<base::Result<WatchStream>> open_watch() override;
 
   // The name of the caller, if the services accept the login; empty while authentication is off.

@@ -165,7 +165,8 @@ class UndoPages::Run {
     query.only_deletes = true;
     query.before = query_.before;
     query.after = query_.after;
-    const Result<client::RecentRevisions> recent = co_await client::recent_revisions(cluster_, std::move(query));
+    client::LiveHistory history(cluster_);
+    const Result<client::RecentRevisions> recent = co_await client::recent_revisions(history, std::move(query));
     if (recent.ok()) write_deletions(*recent, json);
     co_return recent.status();
   }
@@ -177,7 +178,7 @@ class UndoPages::Run {
     if (query_.revision > bounds->current) co_return mvcc::errors::future_revision();
     if (query_.revision <= bounds->oldest) co_return mvcc::errors::compacted();
     client::UndoRequest request;
-    request.first = request.last = query_.revision;
+    request.changes.set_revisions({{query_.revision, query_.revision}});
     request.keys = std::move(keys_);
     request.drops_ended_leases = query_.leased != 0;
     request.write.dry_run = query_.route == UndoRoute::kPreview;

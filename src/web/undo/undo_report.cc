@@ -38,7 +38,8 @@ void UndoReport::write_outcome(base::JsonWriter& json) const {
 
 void UndoReport::write_untouched(base::JsonWriter& json) const {
   json.field("unchanged", counts.unchanged);
-  for (size_t reason = 0; reason < client::kSkipReasons; ++reason) {
+  // The later reasons need several revisions.
+  for (size_t reason = 0; reason <= static_cast<size_t>(client::SkipReason::kTooLarge); ++reason) {
     write_key_sample(client::kUndoSkipNames.at(reason), skipped_.at(reason), json);
   }
 }

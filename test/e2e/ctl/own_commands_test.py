@@ -5,6 +5,7 @@ import fcntl
 import json
 import os
 import pty
+import re
 import select
 import shutil
 import signal
@@ -19,6 +20,11 @@ import harness
 from harness.certificates import Authority
 
 FAST = ["--heartbeat-interval=20", "--election-timeout=200"]
+
+
+def without_stamps(text):
+    """Go etcd has none, and stamps_test.py checks ours."""
+    return re.sub(r"(  \(revision \d+)?, [\w ]+ \d\d:\d\d:\d\d, by .*", "", text)
 
 
 class OwnCommands(unittest.TestCase):
@@ -105,7 +111,8 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual(sorted(again.splitlines()),
                          sorted(line for line in (lines + many).splitlines() if "lease" not in line))
         wrong = self.member.ctl("import", stdin='{"key":"im/ok","value":""}\n{"key":"im/x"}\n', check=False)
-        self.assertEqual((wrong.returncode, wrong.stderr), (1, 'Error: line 2: it needs "value" or "value_base64"\n'))
+        self.assertEqual((wrong.returncode, wrong.stderr),
+                         (1, 'Error: line 2: it needs "value" or "value_base64"; 1 key before that was imported\n'))
         self.assertIn("im/ok", self.run_ctl("get", "im/ok"))
 
     def test_pipes_that_stall(self):
@@ -237,11 +244,11 @@ class OwnCommands(unittest.TestCase):
         last = self.put_all({"h/same": "s"})
         changes = ('- h/gone\n    - x\n~ h/json\n      {\n        "a": 1,\n    -   "b": 2\n    +   "b": 3\n      }\n'
                    "+ h/new\n    + n\n")
-        self.assertEqual(self.run_ctl("diff", str(first), "h/"), changes)
-        self.assertEqual(self.run_ctl("diff", str(first), str(last), "h/"), changes)
-        self.assertEqual(json.loads(self.run_ctl("diff", str(first), str(first + 2), "h/g", "-w", "json")),
-                         {"key": "h/gone", "before": "x"})
-        self.assertEqual(self.run_ctl("history", "h/gone"),
+        self.assertEqual(without_stamps(self.run_ctl("diff", str(first), "h/")), changes)
+        self.assertEqual(without_stamps(self.run_ctl("diff", str(first), str(last), "h/")), changes)
+        gone = json.loads(self.run_ctl("diff", str(first), str(first + 2), "h/g", "-w", "json"))
+        self.assertEqual((gone["key"], gone["before"], gone.get("after")), ("h/gone", "x", None))
+        self.assertEqual(without_stamps(self.run_ctl("history", "h/gone")),
                          f"+ revision {first}, version 1\n    + x\n- revision {first + 2}, deleted\n    - x\n")
         self.run_ctl("compaction", str(first + 1))
         self.assertEqual([json.loads(line)["type"] for line in self.run_ctl("history", "h/gone", "-w", "json").splitlines()],
@@ -281,7 +288,7 @@ class OwnCommands(unittest.TestCase):
                 member.ctl(*argv)
             member.ctl("--user=root:r", "put", "/app/x", "2")
             shown = member.ctl("--user=ann:a", "diff", "2", "/app/").stdout
-            self.assertEqual(shown, "~ /app/x\n    - 1\n    + 2\n")
+            self.assertEqual(without_stamps(shown), "~ /app/x\n    - 1\n    + 2\n")
 
     def test_du(self):
         self.put_all({"/registry/pods/a/b": "12345", "/registry/pods/a/c": "1", "/registry/x.io/y/z": "1"})

@@ -2,6 +2,7 @@
 """`etcdctl undo`, `restore` from the history, and what `del` says about them. interop_undo.py runs AnyServer on Go etcd."""
 
 import json
+import re
 import shlex
 import signal
 import subprocess
@@ -18,9 +19,9 @@ from harness.terminal import Terminal, run_on_terminal
 APP = {f"/app/{number:03}": f"secret {number}" for number in range(300)}
 
 
-def watch_from(revision, range_end=b"\0"):
+def watch_from(revision):
     """Bytes of the request for such a watch."""
-    return field(2, range_end) + field(3, revision)
+    return field(2, b"\0") + field(3, revision)
 
 
 class UndoCase(unittest.TestCase):
@@ -36,7 +37,9 @@ class UndoCase(unittest.TestCase):
         return done
 
     def listed(self, *arguments):
-        return [" ".join(line.split()) for line in self.undo(*arguments).stdout.splitlines()[1:]]
+        """The rows without their time and author."""
+        rows = [re.split("  +", line) for line in self.undo(*arguments).stdout.splitlines()[1:]]
+        return [" ".join(row[:1] + row[3:]) for row in rows]
 
     def before_request(self, marker, action):
         """A relay that calls `action` once, just before it passes on a request that contains `marker`."""
@@ -93,10 +96,10 @@ class AnyServer(UndoCase):
         self.store.put("/a/brief")
         self.store.delete("/a/brief")
         revisions = f"{first}-{self.store.delete('/b/1')}"
-        self.assertEqual(self.undo(revisions, "--prefix=/a/", "--deleted").stdout, "Restored 1 key.\n")
-        self.assertEqual(self.store.values(), {"/a/1": "old", "/a/2": "new"})
+        self.assertEqual(self.undo(revisions, "--prefix=/a/", "--deleted").stdout, "Restored 2 keys.\n")
+        self.assertEqual(self.store.values(), {"/a/1": "marked", "/a/2": "new", "/a/brief": "v"})
         self.assertEqual(self.undo(revisions, "--prefix=/c/").stdout, "No key to undo.\n")
-        self.undo(revisions)
+        self.undo(revisions, self.store.revision())
         self.assertEqual(self.store.values(), {"/a/1": "old", "/a/2": "old", "/b/1": "old"})
 
     def test_the_list(self):
@@ -106,14 +109,13 @@ class AnyServer(UndoCase):
         self.store.put("/jobs/17", "2")
         self.store.delete_prefix("/app/")
         self.store.txn(put_of("/x/\x1b[2J1", "v"), put_of("/x/\x1b[2J2", "v"), delete_of("/jobs/17"))
-        self.assertEqual(self.undo("--before=5").stdout, "REVISION  CHANGE          KEYS\n"
-                                                         "4         deleted 2 keys  /app/...\n"
-                                                         "3         changed 1 key   /jobs/17\n"
-                                                         "2         created 3 keys  /...\n")
+        self.assertRegex(self.undo().stdout, "^REVISION +TIME +AUTHOR +CHANGE +KEYS\n")
+        self.assertEqual(self.listed("--before=5"),
+                         ["4 deleted 2 keys /app/...", "3 changed 1 key /jobs/17", "2 created 3 keys /..."])
         self.assertEqual(self.listed("--limit=1"), ["5 deleted 1 key, created 2 keys /..."])
         self.assertEqual(self.listed("--prefix=/x/"), ["5 created 2 keys /x/\\x1b[2J..."])
-        self.assertEqual(json.loads(self.undo("--prefix=/app/", "--deleted", "-w", "json").stdout),
-                         {"revision": 4, "deleted": 2, "changed": 0, "created": 0, "prefix": "/app/"})
+        self.assertLessEqual({"revision": 4, "deleted": 2, "changed": 0, "created": 0, "prefix": "/app/"}.items(),
+                             json.loads(self.undo("--prefix=/app/", "--deleted", "-w", "json").stdout).items())
         for _ in range(30):
             last = self.store.put("/busy")
         self.assertEqual([int(row.split()[0]) for row in self.listed()], list(range(last, last - 20, -1)))
@@ -193,7 +195,7 @@ class AnyServer(UndoCase):
         mistake = self.store.delete("key")
         relay = self.enterContext(FaultyRelay(self.member))
         steps = [(b"marker", lambda: (self.store.put("key"), self.store.delete("key"))),
-                 (watch_from(mistake + 1, b"key\0"), lambda: (relay.cut(), relay.heal()))]
+                 (field(1, b"key") + field(3, mistake + 1), lambda: (relay.cut(), relay.heal()))]
         relay.on_request_data = lambda link, stream, payload: steps and steps[0][0] in payload and steps.pop(0)[1]()
         self.assertIn("skipped key: it was written since", self.undo(mistake, at=relay).stdout)
         self.assertEqual((steps, self.store.values()), ([], {}))
@@ -328,7 +330,7 @@ class OurServer(UndoCase):
             if sum(sizes) - len(payload) < 5_000_000 <= sum(sizes):
                 link.reset_stream(stream, INTERNAL_ERROR)
         relay.on_response_data = cut_after_a_fragment
-        self.assertRegex(self.undo("--limit=1", at=relay).stdout, f"\n{mistake} +deleted 60 keys ")
+        self.assertRegex(self.undo("--limit=1", at=relay).stdout, f"\n{mistake} .* deleted 60 keys ")
         self.assertGreater(sum(sizes), 10_000_000)
 
     def test_the_list_searches_100000_revisions_at_a_time(self):
@@ -355,7 +357,7 @@ class OurServer(UndoCase):
         mistake = self.store.delete_prefix("/app/")
         self.member.ctl("quota", "set", "/app/", "--keys=200")
         self.assertRegex(self.undo(mistake, code=1).stderr, 'quota exceeded for prefix "/app/".* keys are back already; '
-                         "raise the quota and run the same command again. A compaction could erase the old values")
+                         "raise the quota and run the same command again. Do not compact")
         self.member.ctl("quota", "set", "/app/", "--keys=300")
         self.undo(mistake)
         self.assertEqual(self.store.values(), APP)
@@ -436,7 +438,7 @@ class OurServer(UndoCase):
     def test_wrong_arguments_change_nothing(self):
         self.start()
         self.store.put("key")
-        for arguments in (["0"], ["two"], ["2-"], ["3-2"], ["2..3"], ["2", "3"], ["9" * 30], ["--limit=0"], ["2", "--before=3"],
+        for arguments in (["0"], ["two"], ["2-"], ["3-2"], ["2..3"], ["9" * 30], ["--limit=0"], ["2", "--before=3"],
                           ["2", "--prefix", "--dry-run"]):
             with self.subTest(arguments):
                 self.undo(*arguments, code=128)

@@ -479,7 +479,7 @@ class UndoTest(ControlPlaneCase):
     def test_a_config_map_and_a_namespace_come_back(self):
         self.etcd = self.member().start()
         self.start_api()
-        self.part("kube-controller-manager", *LONG_LEADERSHIP)
+        controllers = self.part("kube-controller-manager", *LONG_LEADERSHIP)
         self.create_application()
         informer, before = Informer(self.api), self.objects()
         self.addCleanup(informer.over.set)
@@ -497,9 +497,12 @@ class UndoTest(ControlPlaneCase):
         wait_until("the namespace is gone", lambda: self.api.ask("GET", self.CORE)[0] == 404, 180)
         self.assertEqual(self.objects(), {})
         last, *_, first, _created = self.listed("/registry/namespaces/work")
-        command = "undo", f"{first}-{last}", "--deleted"
-        self.assertEqual(self.etcd.ctl(*command, "--dry-run").stdout.count("+ /registry/pods/work/"), 2)
-        self.assertNotIn("Skipped", self.etcd.ctl(*command).stdout)
+        controllers.stop()
+        for kind in ("namespaces/work", "pods/work/", "persistentvolumeclaims/work/"):
+            done = self.etcd.ctl("undo", f"{first}-{last}", f"--prefix=/registry/{kind}")
+            self.assertRegex(done.stdout, r"^Restored [12] keys?\.\n$")
+        self.etcd.ctl("undo", f"{first}-{last}", "--deleted", "--leased")
+        self.part("kube-controller-manager", *LONG_LEADERSHIP)
         self.assertEqual(self.api.ask("GET", self.CORE)[1]["status"]["phase"], "Active")
         self.assertEqual(self.objects(), before)
         self.assertLessEqual(events, {event["metadata"]["uid"] for event in self.api.items(f"{self.CORE}/events")})

@@ -1,15 +1,40 @@
 #!/usr/bin/env python3
 """Our `etcdctl undo` and `restore` against Go etcd."""
 
+import json
 import os
+import unittest
 from pathlib import Path
 
 import harness
+from harness.downloads import from_conda_forge
 from harness.faulty_relay import FaultyRelay
 from harness.key_store import KeyStore
 from harness.raw_grpc import field
 
 GO_ETCD = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference/bin")) / "etcd"
+
+
+class Sets(harness.cases_of("ctl/undo_sets_test.py").AnyServer):
+    program = GO_ETCD
+
+
+class EarlyProgress(unittest.TestCase):
+    def test_etcd_3_4_is_refused_wherever_a_watch_is_needed(self):
+        tools = Path(os.environ.get("OLD_TOOLS", GO_ETCD.parents[1] / "old-tools")) / "3.4"
+        if not (tools / "bin/etcd").exists():
+            from_conda_forge(tools, "etcd=3.4")
+        member = harness.Member(program=tools / "bin/etcd").launch()
+        self.addCleanup(member.remove)
+        harness.wait_until("it serves", lambda: member.ctl("put", "key", "old", check=False).returncode == 0)
+        before = json.loads(member.ctl("get", "key", "-w", "json").stdout)["header"]["revision"]
+        member.ctl("del", "key")
+        for command in (["undo", str(before + 1)], ["undo"], ["history", "key"]):
+            self.assertIn("needs 3.5.8", member.ctl(*command, check=False).stderr)
+        self.assertEqual(member.ctl("diff", str(before)).stdout, "- key\n    - old\n")
+        member.ctl("compaction", str(before))
+        member.ctl("restore", "key", f"--revision={before}")
+        self.assertEqual(member.ctl("get", "key").stdout, "key\nold\n")
 
 
 class Cases(harness.cases_of("ctl/undo_test.py").AnyServer):

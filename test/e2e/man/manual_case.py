@@ -100,8 +100,9 @@ class ManualCase(unittest.TestCase):
         return [self.shell(command, number) for command in commands]
 
     def check_output(self, name, *printed):
-        """Compares with the output that the manual shows. Numbers, IDs and spacing may differ, and `...` is any text."""
+        """Compares with the output that the manual shows. Numbers, IDs, days and spacing may differ; `...` is any text."""
         def normalized(text):
+            text = re.sub(r"[A-Z]\w\w \d+( \d{4})?(?= \d\d:)", "today", text)
             return " ".join(re.sub(r"[0-9a-f]*\d[0-9a-f]*", "0", text).split())
         parts = [re.escape(normalized(part)) for part in self.localize(OUTPUTS[name]).split("...")]
         self.assertRegex(normalized("".join(printed)), f"^{'.*'.join(parts)}$", "".join(printed))

@@ -6,6 +6,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import harness
@@ -245,6 +246,19 @@ class Manual(ManualCase):
         self.put("/app/status", "new")
         self.run_shown("undo")
         self.assertEqual([self.get(f"/app/{name}") for name in ("a", "b", "status")], ["old", "old", "new"])
+
+    def test_who_changed_a_key_and_when(self):
+        self.start_alone()
+        for name in ("root", "alice", "deploy"):
+            self.run_all([f"etcdctl user add {name}:secret", f"etcdctl user grant-role {name} root"])
+        self.run_all(["etcdctl auth enable", "etcdctl --user alice:secret put /app/limit 100"])
+        two_o_clock = int(time.time()) + 1
+        wait_until("the next second", lambda: time.time() > two_o_clock + 0.002)
+        self.shell("etcdctl --user deploy:secret put /app/limit 10")
+        behind = two_o_clock % 86400 - 14 * 3600
+        zone = f"TEST{'-' if behind < 0 else '+'}{time.strftime('%H:%M:%S', time.gmtime(abs(behind)))}"
+        commands = [f"TZ={zone} ETCDCTL_USER=root:secret {command}" for command in block("who-and-when")]
+        self.check_output("who-and-when", *self.run_all(commands))
 
     def test_undo_the_deletion_of_a_kubernetes_namespace(self):
         """interop_kubernetes.py does this with an API server."""

@@ -20,7 +20,9 @@ TEST_CASE("backup times are parsed in their usual forms, and must exist") {
   CHECK(parse_relative_time("-10m", kNow) == kNow - 600'000);
   CHECK(parse_relative_time("-1h30m", kNow) == kNow - 5'400'000);
   CHECK(parse_relative_time("-2d", kNow) == kNow - 172'800'000);
-  for (const char* wrong : {"10m", "-", "-10", "-d", "-1h2d"}) CHECK_FALSE(parse_relative_time(wrong, kNow).has_value());
+  CHECK(parse_relative_time("10m", kNow) == kNow - 600'000);
+  for (const char* wrong : {"+10m", "10", "0", "", "-", "-10", "-d", "-1h2d"})
+    CHECK_FALSE(parse_relative_time(wrong, kNow).has_value());
 }
 
 }  // namespace backup

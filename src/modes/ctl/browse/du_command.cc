@@ -9,10 +9,11 @@
 #include "base/text/size_text.h"
 #include "browse.pb.h"
 #include "cli/invocation.h"
+#include "client/undo/history.h"
 #include "member/errors.h"
 #include "modes/ctl/browse/folder_walk.h"
-#include "modes/ctl/key_pages.h"
 #include "modes/ctl/own_commands.h"
+#include "modes/ctl/past/remote_cluster.h"
 #include "modes/ctl/print/readable.h"
 #include "modes/ctl/quota/quota_text.h"
 
@@ -133,17 +134,16 @@ Status request_usage(Connection& connection, const Setup& setup, const std::stri
 }
 
 Status scan_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
-  KeyPages pages(connection, setup.command_timeout, prefix, 0);
-  for (;;) {
-    etcdserverpb::RangeResponse page;
-    if (Status status = pages.next(page); !status.ok()) return status;
-    if (page.kvs().empty()) return Status();
-    for (const mvccpb::KeyValue& pair : page.kvs()) {
-      const std::string_view part = api::usage_part(pair.key(), prefix.size(), depth);
-      auto at = found.find(part);
-      if (at == found.end()) at = found.emplace(part, Usage()).first;
-      add({1, static_cast<uint64_t>(pair.version()), pair.key().size() + pair.value().size()}, at->second);
-    }
+  RemoteCluster cluster(connection, setup);
+  client::LiveHistory history(cluster);
+  for (client::SpanReader pairs(history, client::KeySpan::of_prefix(prefix), 0);; pairs.pop()) {
+    if (Status status = pairs.needs_page() ? cluster.run(pairs.read_page()) : Status(); !status.ok()) return status;
+    const mvccpb::KeyValue* const pair = pairs.front();
+    if (pair == nullptr) return Status();
+    const std::string_view part = api::usage_part(pair->key(), prefix.size(), depth);
+    auto at = found.find(part);
+    if (at == found.end()) at = found.emplace(part, Usage()).first;
+    add({1, static_cast<uint64_t>(pair->version()), pair->key().size() + pair->value().size()}, at->second);
     if (found.size() > kUsagePartsMax) return member::errors::too_many_parts();
   }
 }

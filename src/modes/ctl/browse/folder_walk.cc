@@ -7,7 +7,6 @@
 #include "api/usage.h"
 #include "client/key_requests.h"
 #include "client/page_cursor.h"
-#include "modes/ctl/key_pages.h"
 #include "net/run_until.h"
 
 namespace ctl {
@@ -22,6 +21,17 @@ namespace {
 constexpr int64_t kWalkKeysMin = 32, kWalkKeysUsual = 512, kWalkKeysMax = 20'000;
 // Go etcd counts all remaining keys for each page. If a page is a fixed share of them, the sum of that work is linear.
 constexpr int64_t kWalkPagesPerRest = 32;
+constexpr size_t kWalkPageBytesMax = 16u << 20;
+
+// Small values may be followed by large ones, so a response with several keys has a size limit.
+size_t page_bytes_max(const etcdserverpb::RangeRequest& request) { return request.limit() > 1 ? kWalkPageBytesMax : SIZE_MAX; }
+
+// Lowers the limit of `request` if `status` says that its page was too large. False: `status` is final.
+bool shorten_page(const Status& status, etcdserverpb::RangeRequest& request) {
+  if (status.code() != base::Code::kResourceExhausted || request.limit() <= 1) return false;
+  request.set_limit(std::max<int64_t>(request.limit() / 8, 1));
+  return true;
+}
 
 }  // namespace
 
@@ -65,7 +75,7 @@ Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
         if (Status status = close(); !status.ok()) return status;
         const size_t size = api::folder_size(key, options.prefix.size(), options.depth);
         if (size == 0) {
-          if (Status status = visit({key, false, 1, bytes}); !status.ok()) return status;
+          if (Status status = visit({key, false, 1, bytes, pair.mod_revision()}); !status.ok()) return status;
           continue;
         }
         open = FolderEntry{key.substr(0, size), true, 0, 0};

@@ -10,6 +10,7 @@
 #include "base/status.h"
 #include "modes/ctl/session.h"
 #include "rpc.pb.h"
+#include "stamp.pb.h"
 
 namespace ctl {
 
@@ -23,7 +24,9 @@ struct FolderEntry {
   std::string name;  // the full path; a folder's ends with "/"
   bool is_folder = false;
   uint64_t keys = 0;
-  uint64_t bytes = 0;  // of keys and values, if asked for
+  uint64_t bytes = 0;         // of keys and values, if asked for
+  int64_t mod_revision = 0;   // of a key
+  stamppb::Stamp stamp = {};  // not set by the walk
 };
 
 struct WalkOptions {

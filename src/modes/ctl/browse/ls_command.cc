@@ -9,9 +9,13 @@
 #include "base/json/writer.h"
 #include "base/text/size_text.h"
 #include "client/key_requests.h"
+#include "client/stamp_text.h"
+#include "client/undo/history.h"
 #include "modes/ctl/browse/folder_walk.h"
 #include "modes/ctl/own_commands.h"
+#include "modes/ctl/past/remote_cluster.h"
 #include "modes/ctl/print/readable.h"
+#include "modes/ctl/print/stamps.h"
 
 namespace ctl {
 namespace {
@@ -30,14 +34,43 @@ constexpr const char* kTreeDetails =
     R"(Draws the keys below a prefix as a tree; "/" ends a folder's name. Each folder is followed by its number of keys.)";
 
 constexpr uint64_t kDepthMax = 64;  // deeper keys are counted, not shown
-constexpr size_t kTreeWindowBytes = 4 << 20;
+constexpr size_t kTreeWindowBytes = 4 << 20, kStampWindowBytes = 512 << 10;
 
 struct LsOptions {
-  bool sizes = false;
+  bool sizes = false, stamps = false;
   uint64_t depth = 0;
 };
 
 using VisitEntry = std::function<Status(FolderEntry, const RangeReader&)>;
+
+// Holds entries back until one call can get the stamps of their keys.
+Status walk_with_stamps(Connection& connection, const Setup& setup, const WalkOptions& options, const VisitEntry& visit) {
+  const RangeReader read_range = range_reader(connection, setup);
+  RemoteCluster cluster(connection, setup);
+  client::LiveHistory history(cluster);
+  std::vector<FolderEntry> held;
+  size_t held_bytes = 0;
+  const auto release = [&] {
+    std::vector<client::KeyAt> keys;
+    for (const FolderEntry& entry : held) {
+      if (!entry.is_folder) keys.push_back({entry.name, entry.mod_revision});
+    }
+    Result<stamppb::StampsResponse> found = cluster.run(client::read_stamps(history, std::move(keys)));
+    Status status = found.status();
+    for (int next = 0; FolderEntry & entry : std::exchange(held, {})) {
+      if (status.ok() && !entry.is_folder) entry.stamp = found->stamps(next++);
+      if (status.ok()) status = visit(std::move(entry), read_range);
+    }
+    held_bytes = 0;
+    return status;
+  };
+  const Status walked = walk_folders(options, read_range, [&](FolderEntry entry) {
+    held_bytes += sizeof entry + entry.name.size();
+    held.push_back(std::move(entry));
+    return held_bytes < kStampWindowBytes ? Status() : release();
+  });
+  return walked.ok() ? release() : walked;
+}
 
 // Validates the output format, then connects and walks.
 Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const VisitEntry& visit) {
@@ -47,12 +80,14 @@ Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const 
   Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson});
   if (exit.code != kExitOk) return exit;
   is_json = setup.printer->format() == Format::kJson;
+  setup.config.quiet = options.stamps;  // Go etcd rejects the call
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
   const WalkOptions walk_options{invocation.arguments.empty() ? "" : invocation.arguments[0], options.depth, options.sizes};
   const RangeReader read_range = range_reader(connection, setup);
-  const Status status =
-      walk_folders(walk_options, read_range, [&](FolderEntry entry) { return visit(std::move(entry), read_range); });
+  const Status status = options.stamps ? walk_with_stamps(connection, setup, walk_options, visit)
+                                       : walk_folders(walk_options, read_range,
+                                                      [&](FolderEntry entry) { return visit(std::move(entry), read_range); });
   return status.ok() ? Exit() : failed(status);
 }
 
@@ -78,10 +113,15 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
     add_totals(entry, total);
     if (is_json) {
       begin_json_entry(entry.name, entry, options.sizes, json);
+      if (options.stamps && !entry.is_folder) client::write_stamp(entry.stamp, json.field("revision", entry.mod_revision));
       out << json.end_object().take();
     } else {
       out << std::format("{:10}  ", entry.keys);
       if (options.sizes) out << std::format("{:>7}  ", base::size_text(entry.bytes));
+      if (options.stamps) {
+        out << std::format("{:>10}  {:15}  {:15}  ", entry.is_folder ? "-" : std::to_string(entry.mod_revision),
+                           readable_time(entry.stamp), readable_author(entry.stamp));
+      }
       out << escape_name(entry.name) << "\n";
     }
     return Status();
@@ -231,6 +271,7 @@ std::unique_ptr<Command> make_ls_command() {
   auto command = std::make_unique<Command>("ls [options] [prefix]", "Lists keys and folders of keys, one level deep");
   LsOptions& options = command->run_with(run_ls);
   command->flags().add("size", &options.sizes, "also show the size of keys and values, which reads all of them", 's');
+  command->flags().add("long", &options.stamps, "also show the revision, time and author of each key's last write", 'l');
   accept_prefix_flag(*command);
   command->details = kLsDetails;
   return command;

@@ -15,6 +15,7 @@
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
 #include "cli/text.h"
+#include "client/stamp_text.h"
 #include "modes/ctl/print/readable.h"
 
 namespace ctl {
@@ -193,11 +194,13 @@ std::string change_text_of_lines(std::string_view title, const std::vector<std::
   return out;
 }
 
-std::string change_json(std::string_view key, const std::string* before, const std::string* after) {
+std::string change_json(std::string_view key, const std::string* before, const std::string* after,
+                        const stamppb::Stamp& stamp) {
   base::JsonWriter json(base::kTerminalJson);
   json.begin_object().bytes_field("key", key);
   if (before != nullptr) json.bytes_field("before", *before);
   if (after != nullptr) json.bytes_field("after", *after);
+  if (stamp.revision() != 0) client::write_stamp(stamp, json.field("revision", stamp.revision()));
   return json.end_object().take() + "\n";
 }
 

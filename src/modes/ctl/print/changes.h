@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "cli/command.h"
+#include "stamp.pb.h"
 
 namespace ctl {
 
@@ -28,6 +29,7 @@ std::string change_text(std::string_view title, const std::string* before, const
 std::string change_text_of_lines(std::string_view title, const std::vector<std::string>* before,
                                  const std::vector<std::string>* after, bool colours);
 // The same as a line of JSON: {"key":...,"before":...,"after":...}
-std::string change_json(std::string_view key, const std::string* before, const std::string* after);
+std::string change_json(std::string_view key, const std::string* before, const std::string* after,
+                        const stamppb::Stamp& stamp = stamppb::Stamp::default_instance());
 
 }  // namespace ctl

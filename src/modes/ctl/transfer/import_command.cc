@@ -7,6 +7,7 @@
 #include <span>
 
 #include "base/json/writer.h"
+#include "base/text/plural.h"
 #include "base/text/quote.h"
 #include "cli/progress_line.h"
 #include "client/retry.h"
@@ -115,7 +116,7 @@ class Import {
       if (number % kKeysPerProgressUpdate == 0) progress.count(number, "keys");
       const auto fail_at_line = [&](const Status& status) {
         if (Status put = finish(); !put.ok()) return put;  // the lines before it are imported
-        return client::error_at_line(number, status);
+        return with_progress(client::error_at_line(number, status));
       };
       std::string_view line;
       const Result<bool> has_line = lines.next(line);
@@ -138,7 +139,7 @@ class Import {
       return add(std::move(pair));
     });
     const Status put = finish();  // the keys before an error are imported
-    return put.ok() ? read : put;
+    return !put.ok() || read.ok() ? put : with_progress(read);
   }
 
   void report() const {
@@ -155,6 +156,13 @@ class Import {
   }
 
  private:
+  Status with_progress(const Status& error) const {
+    if (options_.dry_run || imported_ == 0) return error;
+    const std::string written =
+        base::pluralize(static_cast<int64_t>(imported_), "key before that was", "keys before that were");
+    return Status(error.code(), std::string(error.text()) + "; " + written + " imported");
+  }
+
   Status finish() {
     if (Status status = flush(); !status.ok()) return status;
     return wait_for_writes(0);

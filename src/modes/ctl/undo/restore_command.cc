@@ -9,7 +9,7 @@
 #include "base/text/trimmed.h"
 #include "modes/ctl/own_commands.h"
 #include "modes/ctl/print/readable.h"
-#include "modes/ctl/undo/revert_session.h"
+#include "modes/ctl/undo/revert_printer.h"
 
 namespace ctl {
 namespace {
@@ -27,7 +27,7 @@ constexpr const char* kRestoreDetails =
     R"(Returns one key, or all that begin with --prefix, to their state at a revision or a time. Changed and deleted keys come
 back, and keys created since are deleted. To revert one mistake and keep all later writes, use `etcdctl undo` instead.
 
-A revision is read from the history. A time, or a compacted revision, needs the backup that members keep with --backup-url.
+The values come from the history or, if that is compacted, from the backup that members keep with --backup-url.
 Changes are printed and then applied in transactions; --dry-run only prints. A key that a client writes meanwhile is skipped,
 and the command fails after it has restored the others. Keys that had or have a lease are skipped, because the lease's holder
 is gone or still manages them. --leased includes them, and writes them without a lease.)";
@@ -42,7 +42,7 @@ struct RestoreOptions {
 
 class RestorePrinter final : public RevertPrinter {
  public:
-  RestorePrinter(const RevertSession& session, Terminal& terminal, bool is_dry_run)
+  RestorePrinter(const PastSession& session, Terminal& terminal, bool is_dry_run)
       : RevertPrinter(session, terminal, is_dry_run ? "comparing" : "restoring"), is_dry_run_(is_dry_run) {}
 
   void on_planned(std::string_view key, const std::string* now, const std::string* old) override {
@@ -56,8 +56,8 @@ class RestorePrinter final : public RevertPrinter {
   const bool is_dry_run_;
 };
 
-void report_restore(const RevertSession& session, const client::RestoreRequest& request, const client::RevertCounts& counts,
-                    std::ostream& out) {
+void report_restore(const PastSession& session, const client::RestoreRequest& request, const client::RevertCounts& counts,
+                    int64_t unix_ms, std::ostream& out) {
   const uint64_t changed = counts.restored + counts.removed, leased = counts.skipped(SkipReason::kLeased);
   const uint64_t written = counts.skipped(SkipReason::kWrittenSince);
   if (session.is_json()) {
@@ -72,21 +72,21 @@ void report_restore(const RevertSession& session, const client::RestoreRequest& 
   }
   out << (request.write.dry_run ? "would change " : "changed ") << changed << " keys to what they were at revision "
       << request.revision;
-  if (session.replayed() != nullptr) out << " (" << backup::time_text(session.replayed()->reached().unix_ms) << ")";
+  if (unix_ms != 0) out << " (" << backup::time_text(unix_ms) << ")";
   if (counts.unchanged > 0) out << ", " << counts.unchanged << " are the same";
   if (leased > 0) out << ", " << leased << " with a lease left alone";
   if (written > 0) out << ", " << written << " written meanwhile and left alone";
   out << "\n";
 }
 
-// A prefix of a key at `revision` that differs from `prefix` only in letter case, leading slashes, or blanks, quotes, slashes
+// A prefix of a key in `state` that differs from `prefix` only in letter case, leading slashes, or blanks, quotes, slashes
 // and wildcards at its ends. Empty if there is none. Reads all keys in that case.
-std::string similar_prefix(RevertSession& session, int64_t revision, std::string_view prefix) {
+std::string similar_prefix(PastSession& session, const PastState& state, std::string_view prefix) {
   const std::string_view wanted = base::trimmed(prefix, " \t\r\n\"'/*");
   std::string found;
   if (wanted.empty()) return found;
   const bool is_folder = base::trimmed(prefix, " \t\r\n\"'*").ends_with('/');
-  for (client::SpanReader all(session.history(), KeySpan(), revision, client::SpanReader::Values::kOmit);; all.pop()) {
+  for (client::SpanReader all(*state.history, KeySpan(), state.revision, client::SpanReader::Values::kOmit);; all.pop()) {
     if (all.needs_page() && (session.is_interrupted() || !session.run(all.read_page()).ok())) return found;
     if (all.front() == nullptr) return found;
     const std::string& key = all.front()->key();
@@ -98,31 +98,15 @@ std::string similar_prefix(RevertSession& session, int64_t revision, std::string
   }
 }
 
-void warn_of_no_match(RevertSession& session, int64_t revision, const RestoreOptions& options, Terminal& terminal) {
+void warn_of_no_match(PastSession& session, const PastState& state, const RestoreOptions& options, Terminal& terminal) {
   // A prefix would revert the keys with longer names, so it is advice for one key only if that looks like a folder.
   const bool may_mean_prefix = !options.is_one_key || options.prefix.ends_with('/');
-  const std::string similar = may_mean_prefix ? similar_prefix(session, revision, options.prefix) : "";
+  const std::string similar = may_mean_prefix ? similar_prefix(session, state, options.prefix) : "";
   terminal.err << "warning: no key " << (options.is_one_key ? "is named" : "starts with") << " \""
-               << escape_name(options.prefix) << "\", either now or at revision " << revision << "; "
+               << escape_name(options.prefix) << "\", either now or at revision " << state.revision << "; "
                << (similar.empty() ? "if the keys were already deleted by then, choose an earlier moment"
                                    : "did you mean --prefix \"" + escape_name(similar) + "\"?")
                << "\n";
-}
-
-// Returns the revision of the moment. A backup that the user names may hold another history, so it takes precedence.
-Result<int64_t> choose_restore_source(RevertSession& session, const KeySpan& keys, const BackupFlags& flags,
-                                      const backup::Moment& moment) {
-  std::string why_backup;
-  if (moment.revision && flags.from.empty() && flags.cluster_id.empty() && !moment.timeline) {
-    const Result<client::LiveHistory::Bounds> bounds = session.bounds(keys);
-    if (!bounds.ok()) return bounds.status();
-    if (*moment.revision >= bounds->oldest && *moment.revision <= bounds->current) return *moment.revision;
-    why_backup = "the history has only revisions " + std::to_string(bounds->oldest) + " to " + std::to_string(bounds->current) +
-                 ", and ";
-  }
-  const Status opened = session.use_backup(flags, moment);
-  if (!opened.ok()) return Status(opened.code(), why_backup + std::string(opened.text()));
-  return session.replayed()->reached().revision;
 }
 
 Exit run_restore(const Invocation& invocation, RestoreOptions options) {
@@ -132,30 +116,34 @@ Exit run_restore(const Invocation& invocation, RestoreOptions options) {
     return fail(kExitBadArguments, "restore needs either one key or --prefix PREFIX; --prefix '' takes all keys");
   }
   if (options.is_one_key) options.prefix = invocation.arguments[0];
-  const Result<backup::Moment> moment = backup::Moment::parse(options.backup.moment, backup::unix_ms(base::RealClock()));
+  const Result<backup::Moment> moment = moment_of(options.backup);
   if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
   if (!moment->revision && !moment->unix_ms) return fail(kExitBadArguments, "restore needs --at or --revision");
-  RevertSession session(invocation);
+  PastSession session(invocation);
   if (Exit exit = session.open(); exit.code != kExitOk) return exit;
   session.catch_signals();
   const KeySpan keys = options.is_one_key ? KeySpan::of_key(options.prefix) : KeySpan::of_prefix(options.prefix);
-  const Result<int64_t> revision = choose_restore_source(session, keys, options.backup, *moment);
-  if (revision.status().code() == Code::kInvalidArgument && session.replayed() == nullptr) {
-    return fail(kExitBadArguments, std::string(revision.status().text()));
+  const Result<PastState> state = session.state_at(keys, options.backup);
+  if (state.status().code() == Code::kInvalidArgument && !session.has_read_backup()) {
+    return fail(kExitBadArguments, std::string(state.status().text()));
   }
-  if (!revision.ok()) return session.failure(revision.status());
+  if (!state.ok()) return session.failure(state.status());
+  // A wrong date must not delete all keys.
+  if (moment->unix_ms && state->revision == 1 && state->backup == nullptr) {
+    return fail(cli::kExitError, "that time is before the cluster's first write; to delete the keys, use --revision 1");
+  }
   const client::RestoreRequest request{
-      *revision, keys, options.leased, {options.dry_run, std::max<uint64_t>(1, options.txn_ops_max)}};
+      state->revision, keys, options.leased, {options.dry_run, std::max<uint64_t>(1, options.txn_ops_max)}};
   client::RevertCounts counts;
   Status status;
   {
     RestorePrinter printer(session, invocation.terminal, options.dry_run);
-    status = session.run(client::restore(session, session.history(), request, printer));
+    status = session.run(client::restore(session.cluster(), *state->history, request, printer));
     counts = printer.counts;
   }
-  if (!status.ok()) return session.failure(status, options.dry_run ? client::RevertCounts() : counts);
-  report_restore(session, request, counts, invocation.terminal.out);
-  if (counts.total() == 0) warn_of_no_match(session, *revision, options, invocation.terminal);
+  if (!status.ok()) return revert_failure(session, status, options.dry_run ? client::RevertCounts() : counts);
+  report_restore(session, request, counts, state->unix_ms, invocation.terminal.out);
+  if (counts.total() == 0) warn_of_no_match(session, *state, options, invocation.terminal);
   // Unlike an undo, a restore promises the old state of all keys.
   if (const auto busy = static_cast<int64_t>(counts.skipped(SkipReason::kWrittenSince)); busy > 0) {
     return fail(cli::kExitError, "a client has changed " + base::pluralize(busy, "key") +
@@ -171,7 +159,7 @@ std::unique_ptr<Command> make_restore_command() {
                                            "Returns keys to their values at a revision or a time");
   RestoreOptions& options = command->run_with(run_restore);
   FlagSet& flags = command->flags();
-  flags.add("at", &options.backup.moment.at, "as of this time, like 2026-12-18T03:00:00Z or -10m");
+  flags.add("at", &options.backup.moment.at, kAtUsage);
   flags.add("revision", &options.backup.moment.revision, "as of this revision");
   flags.add("prefix", &options.prefix, "prefix of the keys to restore");
   flags.add("dry-run", &options.dry_run, "change nothing; show what would change");

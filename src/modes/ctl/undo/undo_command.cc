@@ -1,16 +1,12 @@
-
 #include <algorithm>
-#include <format>
 #include <ostream>
 
-#include "backup/time_text.h"
 #include "base/json/writer.h"
 #include "base/text/plural.h"
-#include "client/undo/recent_revisions.h"
 #include "modes/ctl/own_commands.h"
 #include "modes/ctl/print/readable.h"
-#include "modes/ctl/status_summary.h"
-#include "modes/ctl/undo/revert_session.h"
+#include "modes/ctl/undo/revert_printer.h"
+#include "modes/ctl/undo/undo_options.h"
 
 namespace ctl {
 namespace {
@@ -23,71 +19,19 @@ using cli::kExitOk;
 using client::SkipReason;
 
 constexpr const char* kUndoDetails =
-    R"(Reverts the puts and deletes of one revision, or of a range such as 335-340. Without a revision it changes nothing, and
-lists the recent ones.
+    R"(Reverts a set of puts and deletes. Revisions, such as 335 or 335-340 352, choose the set, and so do --by, --since and
+--until; --prefix and --deleted narrow it. With --by, --since or --until it only shows what it would do, unless you add --apply.
+Without a choice it changes nothing, and lists the recent revisions.
 
-A key that was written since is skipped, and so is one whose lease has ended. The old values come from the history, or from
-the backup if that is compacted. If the command is interrupted, run it again.)";
+A key goes back through its newest changes for as long as they are in the set. It is named if its newest change is not in the
+set, if an earlier one of the set is not reverted, or if its lease has ended. An undo of several revisions also names deleted
+keys with a lease, such as released locks, and leaves them alone.
 
-struct UndoOptions {
-  std::string prefix;
-  bool dry_run = false, deleted = false, leased = false, values = false;
-  uint64_t txn_ops_max = 128;
-  int64_t limit = 20, before = 0;
-  BackupFlags backup;
-};
-
-// --- the list ---
-
-std::string change_summary(const client::RevisionSummary& summary) {
-  std::string text;
-  for (const auto& [verb, count] :
-       {std::pair{"deleted ", summary.deleted}, {"changed ", summary.changed}, {"created ", summary.created}}) {
-    if (count > 0) text += (text.empty() ? "" : ", ") + (verb + base::pluralize(count, "key"));
-  }
-  return text;
-}
-
-void print_revision_table(const std::vector<client::RevisionSummary>& revisions, std::ostream& out) {
-  std::vector<cli::Row> rows = {{"REVISION", "CHANGE", "KEYS"}};
-  for (const client::RevisionSummary& summary : revisions) {
-    rows.push_back({std::to_string(summary.revision), change_summary(summary),
-                    escape_name(summary.common_prefix) + (summary.keys() > 1 ? "..." : "")});
-  }
-  print_columns(rows, out);
-}
-
-void print_revision_json(const client::RevisionSummary& summary, std::ostream& out) {
-  base::JsonWriter json(base::kTerminalJson);
-  json.begin_object().field("revision", summary.revision).field("deleted", summary.deleted);
-  json.field("changed", summary.changed).field("created", summary.created).bytes_field("prefix", summary.common_prefix);
-  out << json.end_object().take() << "\n";
-}
-
-Exit list_revisions(RevertSession& session, std::vector<client::KeySpan> keys, const UndoOptions& options, Terminal& terminal) {
-  const client::RevisionQuery query{std::move(keys), options.deleted, options.before, static_cast<size_t>(options.limit)};
-  const Result<client::RecentRevisions> recent = session.run(client::recent_revisions(session, query));
-  if (!recent.ok()) return failed(recent.status());
-  if (session.is_json()) {
-    for (const client::RevisionSummary& summary : recent->revisions) print_revision_json(summary, terminal.out);
-  } else if (recent->revisions.empty()) {
-    terminal.out << "No such change was found.\n";
-  } else {
-    print_revision_table(recent->revisions, terminal.out);
-  }
-  if (recent->continue_before > 0) {
-    terminal.err << "For older revisions, use --before " << recent->continue_before << "\n";
-  } else if (recent->compacted > 0) {
-    terminal.err << "Revisions up to " << recent->compacted << " are compacted, and can be undone only from a backup.\n";
-  }
-  return Exit();
-}
-
-// --- the undo ---
+The old values come from the history, or from the backup if that is compacted. If the command is interrupted, run it again.)";
 
 class UndoPrinter final : public RevertPrinter {
  public:
-  UndoPrinter(const RevertSession& session, Terminal& terminal, const UndoOptions& options)
+  UndoPrinter(const PastSession& session, Terminal& terminal, const UndoOptions& options)
       : RevertPrinter(session, terminal, options.dry_run ? "comparing" : "undoing"), prints_values_(options.values) {}
 
   void on_planned(std::string_view key, const std::string* now, const std::string* old) override {
@@ -127,6 +71,11 @@ std::string undo_summary(const client::RevertCounts& counts, bool is_dry_run) {
       "that were written since");
   add("Skipped ", "Would skip ", counts.skipped(SkipReason::kLeased), "whose lease has ended; --leased restores it without one",
       "whose leases have ended; --leased restores them without one");
+  add("Skipped ", "Would skip ", counts.skipped(SkipReason::kLeaseAlive),
+      "deleted key with a lease, which may be a lock; --leased restores it",
+      "deleted keys with a lease, which may be locks; --leased restores them");
+  add("Skipped earlier changes of ", "Would skip earlier changes of ", counts.skipped(SkipReason::kEarlierChange), "key",
+      "keys");
   return text.substr(1);
 }
 
@@ -142,101 +91,85 @@ void report_undo(const client::RevertCounts& counts, bool is_json, bool is_dry_r
       << "\n";
 }
 
-// Besides the revisions themselves, an undo needs all later ones, to see which keys were written since.
-Status choose_history(RevertSession& session, const client::UndoRequest& request, const BackupFlags& flags,
-                      backup::Moment moment) {
-  const Result<client::LiveHistory::Bounds> bounds = session.bounds(request.keys.front());
-  if (!bounds.ok()) return bounds.status();
-  if (request.last > bounds->current) {
-    return Status(base::Code::kOutOfRange,
-                  std::format("there is no revision {} yet: the cluster is at revision {}", request.last, bounds->current));
-  }
-  if (request.first > bounds->oldest || request.first > request.last) return {};
-  moment.revision = bounds->oldest;
-  moment.history_from = request.first - 1;
-  const Status opened = session.use_backup(flags, moment);
-  if (opened.ok()) return opened;
-  return Status(opened.code(), std::format("nothing was changed: revisions up to {} are compacted, and {}", bounds->oldest,
-                                           std::string_view(opened.text())));
-}
-
-Exit undo_revisions(RevertSession& session, client::UndoRequest request, const UndoOptions& options,
-                    const backup::Moment& moment, Terminal& terminal) {
-  request.only_deleted = options.deleted;
+Exit undo_changes(PastSession& session, client::UndoRequest request, UndoOptions options, const Invocation& invocation) {
+  Terminal& terminal = invocation.terminal;
+  const bool is_preview = request.changes.needs_stamps() && !options.apply && !options.dry_run;
+  options.dry_run = options.dry_run || is_preview;
   request.drops_ended_leases = options.leased;
+  request.spares_deleted_leased =
+      !options.leased && (request.changes.empty() || request.changes.first() != request.changes.last());
   request.announces = options.values;
   request.write = {options.dry_run, std::max<uint64_t>(1, options.txn_ops_max)};
   session.catch_signals();
-  if (Status chosen = choose_history(session, request, options.backup, moment); !chosen.ok()) return session.failure(chosen);
-  client::RevertCounts counts;
   Status status;
+  if (invocation.arguments.empty()) status = find_revisions(session, options.backup, request.changes, terminal.err);
+  const Result<client::History*> history =
+      status.ok() ? history_from(session, request.keys.front(), options.backup, request.changes) : status;
+  if (!history.ok()) return revert_failure(session, history.status());
+  client::RevertCounts counts;
   {
     UndoPrinter printer(session, terminal, options);
-    status = session.run(client::undo(session, session.history(), std::move(request), printer));
+    status = session.run(client::undo(session.cluster(), **history, std::move(request), printer));
     counts = printer.counts;
   }
-  if (!status.ok()) return session.failure(status, options.dry_run ? client::RevertCounts() : counts);
+  if (!status.ok()) return revert_failure(session, status, options.dry_run ? client::RevertCounts() : counts);
   report_undo(counts, session.is_json(), options.dry_run, terminal.out);
+  if (counts.unstamped > 0) {
+    terminal.err << "note: " << base::pluralize(static_cast<int64_t>(counts.unstamped), "change was", "changes were")
+                 << " left out because the time or author is unknown or hidden; choose such changes by their revisions\n";
+  }
+  if (is_preview && counts.restored + counts.removed > 0) terminal.err << "Nothing was changed. To do this, add --apply.\n";
   return check_nothing_refused(counts);
 }
 
-// "335" or "335-340".
-Exit read_revisions(std::string_view text, client::UndoRequest& request) {
-  const size_t dash = text.find('-');
-  const Result<int64_t> first = cli::parse_int(text.substr(0, dash), 10);
-  const Result<int64_t> last = dash == std::string_view::npos ? first : cli::parse_int(text.substr(dash + 1), 10);
-  if (!first.ok() || !last.ok() || *first <= 0 || *last < *first) {
-    return fail(kExitBadArguments, "\"" + escape_name(text) + "\" is neither a revision nor an ascending range like 335-340");
-  }
-  request.first = std::max<int64_t>(*first, 2);  // Revision 1 is the empty store.
-  request.last = *last;
-  return Exit();
-}
-
-Exit check_undo_arguments(const Invocation& invocation, const UndoOptions& options) {
-  if (invocation.arguments.size() > 1) return fail(kExitBadArguments, "undo takes one revision, or one range like 335-340");
+Exit check_undo_arguments(const FlagSet& flags, const UndoOptions& options, bool is_list) {
   if (options.limit <= 0 || options.before < 0) return fail(kExitBadArguments, "--limit and --before must be positive");
-  const FlagSet& flags = invocation.command.flags();
-  if (!invocation.arguments.empty() && (flags.changed("limit") || flags.changed("before"))) {
+  if (!is_list && (flags.changed("limit") || flags.changed("before"))) {
     return fail(kExitBadArguments, "--limit and --before are for the list, which undo prints without a revision");
   }
+  if (options.apply && is_list) return fail(kExitBadArguments, "--apply needs revisions, --by, --since or --until");
+  if (options.apply && options.dry_run) return fail(kExitBadArguments, "--apply and --dry-run exclude each other");
   // As in `undo 335 --prefix --dry-run`, where the user expects no change.
-  if (options.prefix.starts_with("--") && flags.all().contains(std::string_view(options.prefix).substr(2))) {
-    return fail(kExitBadArguments, "--prefix needs a value");
+  for (const auto& [name, value] : {std::pair{"--prefix", &options.prefix}, {"--by", &options.by}}) {
+    if (value->starts_with("--") && flags.all().contains(std::string_view(*value).substr(2))) {
+      return fail(kExitBadArguments, std::string(name) + " needs a value");
+    }
   }
-  return Exit();
+  const Result<backup::Moment> moment = moment_of(options.backup);
+  return moment.ok() ? Exit() : fail(kExitBadArguments, std::string(moment.status().text()));
 }
 
 Exit run_undo(const Invocation& invocation, const UndoOptions& options) {
   client::UndoRequest request;
-  Exit exit = check_undo_arguments(invocation, options);
-  const bool is_list = invocation.arguments.empty();
-  if (exit.code == kExitOk && !is_list) exit = read_revisions(invocation.arguments[0], request);
-  if (exit.code != kExitOk) return exit;
-  const Result<backup::Moment> moment = backup::Moment::parse(options.backup.moment, backup::unix_ms(base::RealClock()));
-  if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
-  RevertSession session(invocation);
-  exit = session.open();
+  Exit exit = read_changes(invocation, options, request.changes);
+  const bool is_list = invocation.arguments.empty() && !request.changes.needs_stamps();
+  if (exit.code == kExitOk) exit = check_undo_arguments(invocation.command.flags(), options, is_list);
+  PastSession session(invocation);
+  if (exit.code == kExitOk) exit = session.open();
   if (exit.code != kExitOk) return exit;
   Result<std::vector<client::KeySpan>> keys = session.readable_parts(client::KeySpan::of_prefix(options.prefix));
   if (!keys.ok()) return failed(keys.status());
   if (is_list) return list_revisions(session, std::move(*keys), options, invocation.terminal);
   request.keys = std::move(*keys);
-  return undo_revisions(session, std::move(request), options, *moment, invocation.terminal);
+  return undo_changes(session, std::move(request), options, invocation);
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_undo_command() {
   auto command =
-      std::make_unique<Command>("undo [options] [revision[-revision]]", "Reverts what a revision did, or lists recent ones");
+      std::make_unique<Command>("undo [options] [revision[-revision]]...", "Reverts chosen changes, or lists recent ones");
   UndoOptions& options = command->run_with(run_undo);
   FlagSet& flags = command->flags();
   flags.add("prefix", &options.prefix, "only keys with this prefix");
-  flags.add("deleted", &options.deleted, "only keys that were deleted");
+  flags.add("deleted", &options.deleted, "only deletes");
+  flags.add("by", &options.by, "only changes by this author, as `history` shows it");
+  flags.add("since", &options.since, "only changes from this time on, like 14:05, 10m (ago) or 2026-12-18T03:00:00Z");
+  flags.add("until", &options.until, "only changes up to this time");
+  flags.add("apply", &options.apply, "carry out an undo with --by, --since or --until");
   flags.add("dry-run", &options.dry_run, "change nothing; name the keys that would change");
   flags.add("values", &options.values, "print each change with its values");
-  flags.add("leased", &options.leased, "include keys whose lease has ended; they are written without it");
+  flags.add("leased", &options.leased, "include all keys with a lease; if that has ended, they are written without it");
   flags.add("max-txn-ops", &options.txn_ops_max, "changes in one transaction");
   flags.add("limit", &options.limit, "revisions in the list");
   flags.add("before", &options.before, "list only revisions below this one");

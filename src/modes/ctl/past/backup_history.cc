@@ -1,4 +1,4 @@
-#include "modes/ctl/undo/backup_history.h"
+#include "modes/ctl/past/backup_history.h"
 
 #include <algorithm>
 #include <utility>
@@ -26,19 +26,50 @@ Status BackupHistory::replay(backup::Archive& archive, backup::Cluster cluster, 
       backup::RestoredStore::open(archive, cluster, moment, scratch_.path() + "/store", line.progress());
   if (!restored.ok()) return restored.status();
   restored_ = std::move(*restored);
+  oldest_ = moment.history_from.value_or(reached().revision);
   for (const std::string& reason : reached().skipped) err << "warning: used older backup files, because " << reason << "\n";
   return {};
 }
 
 asio::awaitable<Result<etcdserverpb::TxnResponse>> BackupHistory::read(etcdserverpb::TxnRequest ranges) {
   const auto is_later = [this](const auto& operation) { return operation.request_range().revision() > reached().revision; };
-  if (std::ranges::any_of(ranges.success(), is_later)) co_return co_await later_.read(std::move(ranges));
-  etcdserverpb::TxnResponse response;
+  etcdserverpb::TxnRequest later_ranges;
   for (const etcdserverpb::RequestOp& operation : ranges.success()) {
-    const Status status = read_range(operation.request_range(), *response.add_responses()->mutable_response_range());
-    if (!status.ok()) co_return status;
+    if (is_later(operation)) *later_ranges.add_success() = operation;
+  }
+  Result<etcdserverpb::TxnResponse> later = etcdserverpb::TxnResponse();
+  if (!later_ranges.success().empty()) later = co_await later_.read(later_ranges);
+  if (!later.ok()) co_return later;
+  etcdserverpb::TxnResponse response;
+  int next_later = 0;
+  for (const etcdserverpb::RequestOp& operation : ranges.success()) {
+    if (!is_later(operation)) {
+      const Status status = read_range(operation.request_range(), *response.add_responses()->mutable_response_range());
+      if (!status.ok()) co_return status;
+    } else if (next_later < later->responses_size()) {
+      *response.add_responses() = std::move(*later->mutable_responses(next_later++));
+    }
   }
   co_return response;
+}
+
+Result<etcdserverpb::RangeResponse> BackupHistory::range(const etcdserverpb::RangeRequest& request) const {
+  const Result<std::string> fields = restored_->store().answer_range(request.SerializeAsString());
+  if (!fields.ok()) return fields.status();
+  etcdserverpb::RangeResponse response;
+  if (!response.ParseFromString(*fields)) return Status(base::Code::kDataLoss, "a pair is damaged");
+  response.mutable_header()->set_revision(reached().revision);
+  return response;
+}
+
+asio::awaitable<Result<stamppb::StampsResponse>> BackupHistory::stamps(stamppb::StampsRequest request) {
+  co_return restored_->store().stamps(request);
+}
+
+asio::awaitable<Result<client::History::Bounds>> BackupHistory::bounds(client::KeySpan readable) {
+  Result<Bounds> bounds = co_await later_.bounds(std::move(readable));
+  if (bounds.ok()) bounds->oldest = oldest_;
+  co_return bounds;
 }
 
 Status BackupHistory::read_range(const etcdserverpb::RangeRequest& range, etcdserverpb::RangeResponse& response) const {
@@ -66,10 +97,12 @@ asio::awaitable<Status> BackupHistory::events(client::EventQuery query, Visit vi
 }
 
 Status BackupHistory::read_events(const client::EventQuery& query, const Visit& visit) const {
-  const auto select = [&](int64_t revision, bool is_delete, const wire::KeyValue& pair) {
+  const auto select = [&](int64_t revision, bool is_delete, const wire::KeyValue& pair, const wire::Stamp& stamp) {
     const bool is_in_span = pair.key >= query.keys.begin && (query.keys.end.empty() || pair.key < query.keys.end);
     if (!is_in_span || (query.only_deletes && !is_delete)) return Status();
-    return visit(client::KeyEvent::of(pair.key, revision, is_delete, pair.version));
+    stamppb::Stamp copy;
+    wire::copy_stamp(stamp, copy);
+    return visit({pair.key, revision, client::KeyEvent::kind_of(is_delete, pair.version), pair.version, pair.value, &copy});
   };
   return restored_->store().read_events(query.first, query.last, select);
 }

@@ -1,5 +1,5 @@
-// The history of a cluster as its backup has it, for `undo` and `restore`. The backup is replayed in a scratch folder.
-// Blocking.
+// The history of a cluster as its backup has it, for the commands that read the past. The backup is replayed in a scratch
+// folder. Blocking.
 #pragma once
 
 #include <memory>
@@ -21,15 +21,20 @@ class BackupHistory final : public client::History {
   base::Status replay(backup::Archive& archive, backup::Cluster cluster, const backup::Moment& moment, std::ostream& err);
   const backup::ReplayResult& reached() const { return restored_->reached(); }
 
-  // Both reach back to the moment's `history_from`.
+  // These reach back to the moment's `history_from`.
   asio::awaitable<base::Result<etcdserverpb::TxnResponse>> read(etcdserverpb::TxnRequest ranges) override;
   asio::awaitable<base::Status> events(client::EventQuery query, Visit visit) override;
+  asio::awaitable<base::Result<stamppb::StampsResponse>> stamps(stamppb::StampsRequest request) override;
+  asio::awaitable<base::Result<Bounds>> bounds(client::KeySpan readable) override;
+  // Any Range request, in one piece. Its revision is that of the moment.
+  base::Result<etcdserverpb::RangeResponse> range(const etcdserverpb::RangeRequest& request) const;
 
  private:
   base::Status read_range(const etcdserverpb::RangeRequest& range, etcdserverpb::RangeResponse& response) const;
   base::Status read_events(const client::EventQuery& query, const Visit& visit) const;
 
   client::History& later_;
+  int64_t oldest_ = 0;
   cli::ScratchFolder scratch_;
   std::unique_ptr<backup::RestoredStore> restored_;
 };
