@@ -76,6 +76,8 @@ constexpr Method kMethods[] = {
     {kBrowse, "Fitness", kUnary},
     {kBrowse, "Usage", kUnary},
     {kBrowse, "Traffic", kUnary},
+    {kBrowse, "Stamps", kUnary},
+    {kBrowse, "FindTime", kUnary},
     {kQuota, "Set", kUnary},
     {kQuota, "List", kUnary},
     {kQuota, "Remove", kUnary},
