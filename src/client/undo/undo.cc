@@ -76,6 +76,7 @@ class UndoWindow {
     bool existed_before = false;    // at that revision
     bool is_overwritten = false;    // by a change that is not in the set
     bool has_earlier_run = false;
+    bool was_deleted = false;  // in the newest run; it may have been created again, as a lock by its next holder
   };
 
   // --- 1 ---
@@ -130,7 +131,10 @@ class UndoWindow {
       const std::optional<SpanMerger::Pairs> pairs = states.take();
       if (!pairs) break;
       const int64_t revision = pairs->now != nullptr ? pairs->now->mod_revision() : 0;
-      if (revision == 0 || revision > before) touch(pairs->key(), revision, before, pairs->old != nullptr);
+      if (revision != 0 && revision <= before) continue;
+      if (revision != 0 && pairs->old != nullptr && pairs->now->create_revision() > before)
+        touch(pairs->key(), 0, before, true);
+      touch(pairs->key(), revision, before, pairs->old != nullptr);
     }
     co_return Status();
   }
@@ -145,7 +149,9 @@ class UndoWindow {
       touched.has_earlier_run = std::exchange(touched.is_overwritten, false);
       touched.old_revision = old_revision;
       touched.existed_before = existed;
+      touched.was_deleted = false;
     }
+    touched.was_deleted = touched.was_deleted || revision == 0;
     while (bytes_ > kWindowBytesMax && touched_.size() > 1) {
       is_full_ = true;
       keys_.end = std::move(touched_.extract(std::prev(touched_.end())).key());
@@ -236,7 +242,7 @@ class UndoWindow {
         lease_lives_[next.lease] = lease->ttl() >= 0;
       }
       if (lease_lives_[next.lease]) {
-        if (next.expected_revision == 0 && request_.spares_deleted_leased) next.lease_skip = SkipReason::kLeaseAlive;
+        if (request_.spares_deleted_leased && touched_.at(next.key).was_deleted) next.lease_skip = SkipReason::kLeaseAlive;
       } else if (request_.drops_ended_leases) {
         next.lease = 0;
       } else {

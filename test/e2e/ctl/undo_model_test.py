@@ -119,7 +119,8 @@ class Model:
             has_ended = target and target[1] and target[1] not in self.leases
             if has_ended and choice.leased:
                 target, has_ended = (target[0], 0), False
-            is_released = target and target[1] and key not in now and not choice.is_one_revision and not choice.leased
+            was_deleted = not all(states[len(before_run):len(through_run)])
+            is_released = target and target[1] and was_deleted and not choice.is_one_revision and not choice.leased
             if has_ended or is_released or through_run != marks:
                 named |= {key} if now.get(key) != target else set()
             else:
