@@ -24,7 +24,7 @@ class EarlyProgress(unittest.TestCase):
         tools = Path(os.environ.get("OLD_TOOLS", GO_ETCD.parents[1] / "old-tools")) / "3.4"
         if not (tools / "bin/etcd").exists():
             from_conda_forge(tools, "etcd=3.4")
-        member = harness.Member(program=tools / "bin/etcd").launch()
+        member = harness.Member("--quota-backend-bytes=1000000", program=tools / "bin/etcd").launch()
         self.addCleanup(member.remove)
         harness.wait_until("it serves", lambda: member.ctl("put", "key", "old", check=False).returncode == 0)
         before = json.loads(member.ctl("get", "key", "-w", "json").stdout)["header"]["revision"]
@@ -35,6 +35,8 @@ class EarlyProgress(unittest.TestCase):
         member.ctl("compaction", str(before))
         member.ctl("restore", "key", f"--revision={before}")
         self.assertEqual(member.ctl("get", "key").stdout, "key\nold\n")
+        harness.wait_until("it is full", lambda: member.ctl("put", "large", stdin="x" * 500_000, check=False).returncode != 0)
+        self.assertIn("old", member.ctl("export", "key").stdout)
 
 
 class Cases(harness.cases_of("ctl/undo_test.py").AnyServer):

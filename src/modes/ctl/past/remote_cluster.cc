@@ -73,8 +73,21 @@ asio::awaitable<Result<Response>> RemoteCluster::call(const char* method, std::s
 }
 
 asio::awaitable<Result<etcdserverpb::TxnResponse>> RemoteCluster::read(etcdserverpb::TxnRequest ranges) {
-  return call<etcdserverpb::TxnResponse>("/etcdserverpb.KV/Txn", ranges.SerializeAsString(), client::Retry::kRead,
-                                         reads_one_key(ranges) ? SIZE_MAX : kReadResponseBytesMax);
+  const size_t bytes_max = reads_one_key(ranges) ? SIZE_MAX : kReadResponseBytesMax;
+  const bool is_one_range = ranges.success_size() == 1;
+  std::string request = is_one_range ? ranges.success(0).request_range().SerializeAsString() : ranges.SerializeAsString();
+  if (!is_one_range) {
+    co_return co_await call<etcdserverpb::TxnResponse>("/etcdserverpb.KV/Txn", std::move(request), client::Retry::kRead,
+                                                       bytes_max);
+  }
+  // A full etcd 3.4 refuses every transaction, and that is when people export it.
+  Result<etcdserverpb::RangeResponse> range =
+      co_await call<etcdserverpb::RangeResponse>("/etcdserverpb.KV/Range", std::move(request), client::Retry::kRead, bytes_max);
+  if (!range.ok()) co_return range.status();
+  etcdserverpb::TxnResponse response;
+  *response.mutable_header() = range->header();
+  *response.add_responses()->mutable_response_range() = std::move(*range);
+  co_return response;
 }
 
 asio::awaitable<Result<etcdserverpb::TxnResponse>> RemoteCluster::write(etcdserverpb::TxnRequest request) {
