@@ -17,6 +17,7 @@
 #include "member/versions/release_monitor.h"
 #include "mvcc/request.h"
 #include "wire/canonical_check.h"
+#include "wire/key_writes.h"
 
 namespace member {
 namespace {
@@ -50,10 +51,6 @@ class CallbackReader final : public Reader {
 // Requests that members make about themselves. They are exempt from the size limit, or a member could never become ready.
 bool is_cluster_metadata(wire::Op op) {
   return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
-}
-
-bool may_write_keys(wire::Op op) {
-  return op == wire::Op::kPut || op == wire::Op::kTxn || op == wire::Op::kDeleteRange || op == wire::Op::kLeaseRevoke;
 }
 
 }  // namespace
@@ -138,7 +135,7 @@ void RequestPath::submit(const Proposal& proposal, std::unique_ptr<Waiter> waite
   }
 
   // The stamp comes last, so that it does not count against --max-request-bytes.
-  if (may_write_keys(op)) {
+  if (wire::may_write_keys(op)) {
     const std::chrono::nanoseconds now(environment_.loop.clock().unix_ns());
     request.header.stamp = {std::chrono::floor<std::chrono::milliseconds>(now).count(), proposal.who.author_kind,
                             proposal.who.author};

@@ -26,6 +26,8 @@ struct Moment {
   std::optional<TimelineId> timeline = {};
   // With a `revision` that the cluster is known to have reached: the store also keeps its history since this earlier one.
   std::optional<int64_t> history_from = {};
+  // With `unix_ms`: also the next writes whose own times are up to it, as the cluster's history would answer.
+  bool uses_stamps = false;
 
   // Errors: kInvalidArgument, naming the flag.
   static base::Result<Moment> parse(const MomentFlags& flags, int64_t now_ms);

@@ -17,6 +17,7 @@
 #include "io/tree.h"
 #include "offline/stopped_member.h"
 #include "storage/bolt/reader.h"
+#include "wire/key_writes.h"
 
 namespace backup {
 namespace {
@@ -266,13 +267,31 @@ class Replay {
     return {};
   }
 
-  // For a time between two marks, it is unknown which of their entries had been applied, so none of them is.
-  Status apply(const std::vector<raft::Entry>& entries, const Mark& mark, const std::string& chunk) {
-    if (moment_.unix_ms && mark.unix_ms > *moment_.unix_ms && mark.index > certain_index_) {
-      ended_ = true;
-      if (*moment_.unix_ms > covered_ms_) next_mark_ = mark;
-      return {};
-    }
+  // How many of the first entries have their own times, up to the moment. A time far from that of the mark is of a wrong clock.
+  size_t count_stamped_by(int64_t unix_ms, std::span<const raft::Entry> entries, const Mark& mark) const {
+    const auto is_earlier = [&](const raft::Entry& entry) {
+      wire::InternalRequest request;
+      const bool is_request = entry.type == raft::EntryType::kNormal && wire::parse(entry.payload(), request);
+      const int64_t time = is_request ? request.header.stamp.unix_ms : 0;
+      if (entry.index <= reached_.index || (time == 0 && !wire::may_write_keys(request.op))) return true;
+      return time <= unix_ms && time >= mark.unix_ms - wire::kClockToleranceMs;
+    };
+    return static_cast<size_t>(std::ranges::find_if_not(entries, is_earlier) - entries.begin());
+  }
+
+  // For a time between two marks, it is unknown which of their entries had been applied, so only their stamps can tell.
+  Status apply(std::span<const raft::Entry> entries, const Mark& mark, const std::string& chunk) {
+    if (!moment_.unix_ms || mark.unix_ms <= *moment_.unix_ms || mark.index <= certain_index_)
+      return apply_all(entries, mark, chunk);
+    const int64_t unix_ms = *moment_.unix_ms;
+    const size_t earlier = moment_.uses_stamps ? count_stamped_by(unix_ms, entries, mark) : 0;
+    ended_ = earlier < entries.size() || earlier == 0 || mark.unix_ms > unix_ms + wire::kClockToleranceMs;
+    if (ended_ && unix_ms > covered_ms_) next_mark_ = mark;
+    if (!ended_) covered_ms_ = std::max(covered_ms_, unix_ms);
+    return apply_entries(entries.first(earlier), unix_ms, chunk);
+  }
+
+  Status apply_entries(std::span<const raft::Entry> entries, int64_t unix_ms, const std::string& chunk) {
     for (const raft::Entry& entry : entries) {
       if (entry.index == copy_.last) {
         if (Status same = check_same_lineage(copy_, entry.term, chunk); !same.ok()) return exclude_copy_if_unreadable(same);
@@ -288,12 +307,17 @@ class Replay {
       if (progress_) progress_(reached_.entries, known_end.value() - copy_.last.value());
       reached_.index = entry.index;
       reached_.revision = member_->revision();
-      reached_.unix_ms = mark.unix_ms;
+      reached_.unix_ms = unix_ms;
       if (is_at_moment()) {
         ended_ = true;
         return {};
       }
     }
+    return {};
+  }
+
+  Status apply_all(std::span<const raft::Entry> entries, const Mark& mark, const std::string& chunk) {
+    if (Status applied = apply_entries(entries, mark.unix_ms, chunk); !applied.ok() || ended_) return applied;
     if (mark.index > certain_index_) covered_ms_ = std::max(covered_ms_, mark.unix_ms);
     if (mark.index <= copy_.last || mark.index < reached_.index || mark.revision == reached_.revision) return {};
     return Status(Code::kDataLoss, "after entry " + std::to_string(mark.index.value()) + " of " + chunk +

@@ -61,20 +61,25 @@ Status cancel_status(const etcdserverpb::WatchResponse& response) {
 
 KeySpan KeySpan::of_prefix(const std::string& prefix) { return {prefix, base::end_of_prefix(prefix)}; }
 
+stamppb::StampsRequest take_stamps_request(std::span<const KeyAt>& keys) {
+  stamppb::StampsRequest request;
+  for (size_t bytes = 0; !keys.empty() && request.keys_size() < wire::kStampsPerCallMax; keys = keys.subspan(1)) {
+    const auto& [key, revision] = keys.front();
+    bytes += key.size();
+    if (bytes > kStampKeyBytesMax && !request.keys().empty()) break;
+    request.add_keys(key.data(), key.size());
+    request.add_revisions(revision);
+  }
+  return request;
+}
+
 asio::awaitable<Result<stamppb::StampsResponse>> read_stamps(History& history, std::vector<KeyAt> keys) {
   stamppb::StampsResponse all;
-  for (size_t next = 0; next < keys.size();) {
-    stamppb::StampsRequest request;
-    for (size_t bytes = 0; next < keys.size() && request.keys_size() < wire::kStampsPerCallMax; ++next) {
-      bytes += keys[next].key.size();
-      if (bytes > kStampKeyBytesMax && !request.keys().empty()) break;
-      request.add_keys(keys[next].key.data(), keys[next].key.size());
-      request.add_revisions(keys[next].revision);
-    }
-    const Result<stamppb::StampsResponse> some = co_await history.stamps(std::move(request));
+  for (std::span<const KeyAt> rest = keys; !rest.empty();) {
+    const Result<stamppb::StampsResponse> some = co_await history.stamps(take_stamps_request(rest));
     if (!some.ok()) co_return some.status();
     all.MergeFrom(*some);
-    if (std::cmp_not_equal(all.stamps_size(), next)) co_return wrong_result_count();
+    if (std::cmp_not_equal(all.stamps_size(), keys.size() - rest.size())) co_return wrong_result_count();
   }
   co_return all;
 }

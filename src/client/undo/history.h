@@ -77,6 +77,8 @@ class History {
   virtual asio::awaitable<base::Result<Bounds>> bounds(KeySpan readable) = 0;
 };
 
+// The request for as many of the first keys as one call takes, at least one. Removes them from `keys`.
+stamppb::StampsRequest take_stamps_request(std::span<const KeyAt>& keys);
 // For each key, the stamp of its last change up to the revision, in as many calls as that takes.
 asio::awaitable<base::Result<stamppb::StampsResponse>> read_stamps(History& history, std::vector<KeyAt> keys);
 

@@ -11,6 +11,7 @@
 #include "base/text/utf8.h"
 #include "browse.pb.h"
 #include "client/stamp_text.h"
+#include "client/undo/history.h"
 #include "cluster/config.h"
 #include "member/access/access.h"
 #include "member/environment.h"
@@ -348,18 +349,20 @@ browsepb::ListRequest folder_request(const RestRequest& request, int64_t limit) 
   return list;
 }
 
-// For the keys of the page. None if they cannot be read.
+// For the keys of the page, in as many calls as their names need. Those after an error are missing.
 asio::awaitable<stamppb::StampsResponse> stamps_of_page(RestRequestPtr request, const browsepb::ListResponse& page) {
-  stamppb::StampsRequest ask;
-  ask.set_serializable(true);
+  std::vector<client::KeyAt> keys;
   for (const browsepb::Entry& entry : page.entries()) {
-    if (entry.folder()) continue;
-    ask.add_keys(entry.name());
-    ask.add_revisions(entry.mod_revision());
+    if (!entry.folder()) keys.push_back({entry.name(), entry.mod_revision()});
   }
-  const LocalAnswer answer = co_await call_service(request->site, request, "/browsepb.Browse/Stamps", ask.SerializeAsString());
   stamppb::StampsResponse found;
-  if (answer.status.ok()) found.ParseFromString(answer.message);
+  for (std::span<const client::KeyAt> rest = keys; !rest.empty();) {
+    stamppb::StampsRequest ask = client::take_stamps_request(rest);
+    ask.set_serializable(true);
+    const LocalAnswer answer =
+        co_await call_service(request->site, request, "/browsepb.Browse/Stamps", ask.SerializeAsString());
+    if (!answer.status.ok() || !found.MergeFromString(answer.message)) break;
+  }
   co_return found;
 }
 

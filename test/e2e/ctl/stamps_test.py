@@ -119,6 +119,9 @@ class Authors(unittest.TestCase):
             headers = member.get("/kv/app/changed")[1]
             self.assertEqual((headers["X-Etcd-Time"], headers["X-Etcd-Author"]), (stamp["time"], "127.0.0.1"))
             self.assertLessEqual(stamp.items(), json.loads(member.get("/kv/app/")[2])["entries"][0].items())
+            store.put_all({f"long/{number:020000}": "" for number in range(110)}, per_txn=10)
+            self.assertEqual({entry.get("author") for entry in json.loads(member.get("/kv/long/")[2])["entries"]},
+                             {"127.0.0.1"})
 
 
 class Lifetime(unittest.TestCase):
@@ -151,6 +154,7 @@ class Lifetime(unittest.TestCase):
                 KeyStore(member).put("key", str(number))
             expected = history(member, "key")
             member.ctl("snapshot", "save", str(folder / "saved.db"))
+            saved = moment()
             wait_until("it is in the backup", lambda: backup_lag(member) == 0)
         for source in ([folder / "saved.db"], [f"--from=file://{folder}/backup", "--bump-revision=0"]):
             restored = harness.Member()
@@ -159,7 +163,8 @@ class Lifetime(unittest.TestCase):
             self.assertEqual(done.returncode, 0, done.stderr)
             with restored:
                 self.assertEqual(history(restored, "key"), expected)
-                self.assertEqual(value_at(restored, "key", expected[-1]["time"]), "69")
+                self.assertEqual([value_at(restored, "key", time) for time in (expected[-1]["time"], "now")], ["69", "69"])
+                self.assertIn("began at revision 71", refusal(restored, "get", "key", f"--at={saved}"))
 
     def test_the_author_of_a_value_outlasts_a_compaction_and_a_defragmentation_erases_the_others(self):
         authority = certificates.Authority(self.enterContext(tempfile.TemporaryDirectory()))
@@ -230,6 +235,18 @@ class At(unittest.TestCase):
             self.assertEqual(member.ctl("get", "/app/a", f"--at={first}").stderr, "")
             store.compact(store.put("/app/a", "3"))
             self.check_commands(member, first, second, source=f"using the backup at {url}\n")
+
+    def test_the_backup_places_the_time_of_each_write_as_the_history_did(self):
+        with harness.Member(f"--backup-url=file://{self.enterContext(tempfile.TemporaryDirectory())}") as member:
+            store = KeyStore(member)
+            wait_until("the backup has begun", lambda: backup_lag(member) == 0)
+            for number in range(4):
+                moment()
+                store.put("key", str(number))
+            changes = history(member, "key")
+            moment()
+            store.compact(store.put("key", "last"))
+            self.assertEqual([value_at(member, "key", change["time"]) for change in changes], ["0", "1", "2", "3"])
 
     def test_spellings(self):
         with harness.Member() as member:

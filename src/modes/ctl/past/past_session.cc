@@ -156,13 +156,21 @@ Result<stamppb::FindTimeResponse> PastSession::find_time(int64_t unix_ms) {
   request.set_now_ms(backup::unix_ms(connection_.clock));
   stamppb::FindTimeResponse found;
   const Status asked = ask("/browsepb.Browse/FindTime", request, found);
-  if (asked.code() == Code::kUnimplemented) return Status(asked.code(), "this server keeps no times and authors of writes");
+  if (asked.code() == Code::kUnimplemented) {
+    return Status(asked.code(), "this server keeps no times and authors (Go etcd, or a gRPC proxy with --namespace)");
+  }
   return asked.ok() ? Result<stamppb::FindTimeResponse>(std::move(found)) : asked;
 }
 
-Result<std::string> PastSession::find_live_time(int64_t unix_ms, PastState& state) {
-  if (unix_ms > backup::unix_ms(connection_.clock) + backup::kClockSkewMs) {
+Result<std::string> PastSession::find_live_time(const KeySpan& readable, int64_t unix_ms, int64_t now_ms, PastState& state) {
+  if (unix_ms > now_ms + backup::kClockSkewMs) {
     return Status(Code::kOutOfRange, backup::time_text(unix_ms) + " is in the future; a time without a date is of today");
+  }
+  if (unix_ms >= now_ms) {  // The present needs no times of writes.
+    const Result<int64_t> current = run(live_.current_revision(readable));
+    if (!current.ok()) return current.status();
+    state = {&live_, *current};
+    return std::string();
   }
   const Result<stamppb::FindTimeResponse> found = find_time(unix_ms);
   if (found.status().code() == Code::kUnimplemented) return std::string(found.status().text());
@@ -180,7 +188,7 @@ Result<std::string> PastSession::find_live_time(int64_t unix_ms, PastState& stat
         first, last);
   }
   // The backup also has what an earlier cluster wrote, before this one was restored or founded.
-  if ((found->is_restore_point() || first == 1) && !member_.backup_url().empty()) {
+  if ((found->is_restore_point() && unix_ms > found->before_ms()) || (first == 1 && !member_.backup_url().empty())) {
     return std::format("this cluster began at revision {}, maybe after that time", first);
   }
   state = {&live_, first, found->before_ms()};
@@ -195,12 +203,14 @@ Result<std::string> PastSession::find_live_revision(const KeySpan& readable, int
 }
 
 Result<PastState> PastSession::state_at(const KeySpan& readable, const BackupFlags& flags) {
-  const Result<backup::Moment> moment = moment_of(flags);
+  const int64_t now_ms = backup::unix_ms(connection_.clock);
+  Result<backup::Moment> moment = backup::Moment::parse(flags.moment, now_ms);
   if (!moment.ok()) return moment.status();
+  moment->uses_stamps = true;
   std::string why_backup;
   if (flags.from.empty() && flags.cluster_id.empty() && !moment->timeline) {
     PastState state;
-    const Result<std::string> why = moment->unix_ms ? find_live_time(*moment->unix_ms, state)
+    const Result<std::string> why = moment->unix_ms ? find_live_time(readable, *moment->unix_ms, now_ms, state)
                                                     : find_live_revision(readable, moment->revision.value(), state);
     if (!why.ok()) return why.status();
     if (state.history != nullptr) return state;

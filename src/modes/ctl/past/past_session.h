@@ -81,7 +81,7 @@ class PastSession {
  private:
   base::Status ask(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response);
   // These two leave `state` without a history if the cluster's lacks it, and then return why.
-  base::Result<std::string> find_live_time(int64_t unix_ms, PastState& state);
+  base::Result<std::string> find_live_time(const client::KeySpan& readable, int64_t unix_ms, int64_t now_ms, PastState& state);
   base::Result<std::string> find_live_revision(const client::KeySpan& readable, int64_t revision, PastState& state);
   base::Status default_to_own_backup(BackupFlags& flags) const;
   base::Result<backup::Cluster> open_backup(BackupFlags flags, const backup::Moment& moment);
