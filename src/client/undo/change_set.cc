@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "client/stamp_text.h"
+
 namespace client {
 
 void ChangeSet::set_revisions(std::vector<Range> ranges) {
@@ -21,9 +23,9 @@ ChangeSet::Match ChangeSet::match(const KeyEvent& event) const {
   if (only_deletes && event.kind != KeyEvent::Kind::kDeleted) return Match::kNo;
   const int64_t time = event.stamp->unix_ms();
   if (time != 0 && (time < since_ms.value_or(time) || time > until_ms.value_or(time))) return Match::kNo;
-  const bool has_author = !event.stamp->author().empty() || event.stamp->kind() == stamppb::Stamp::LEASE_EXPIRY;
-  if (author && has_author && event.stamp->author() != *author) return Match::kNo;
-  return (author && !has_author) || ((since_ms || until_ms) && time == 0) ? Match::kUnknown : Match::kYes;
+  const std::string name = author ? author_text(*event.stamp) : "";
+  if (!name.empty() && name != author) return Match::kNo;
+  return (author && name.empty()) || ((since_ms || until_ms) && time == 0) ? Match::kUnknown : Match::kYes;
 }
 
 }  // namespace client

@@ -850,7 +850,7 @@ class Assessment {
       add("memory_limit", name_of(state),
           "its memory limit of " + std::to_string(state.memory_limit_bytes() >> 20) + " MiB is too small for its keys",
           "raise the limit to " + std::to_string(state.memory_needed_bytes() >> 20) +
-              " MiB, or delete keys and compact the history: see operations.md#memory in the manual");
+              " MiB, or, if nothing is left to undo, delete keys and compact: see operations.md#memory in the manual");
     }
     if (const int64_t ahead = state.clock_ahead_ms(); std::abs(ahead) > kClockSkewMsMax) {
       add("clock_skew", name_of(state),

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`etcdctl undo` takes a set of changes. undo_model_test.py draws random sets; interop_undo.py runs AnyServer on Go etcd."""
 
+import re
 import tempfile
 from pathlib import Path
 
@@ -50,6 +51,14 @@ class AnyServer(UndoCase):
         self.undo(f"{first}-{release}", "--leased")
         self.assertEqual(self.store.pairs(), {"lock/1": ("", session)})
 
+    def test_a_lock_stays_with_its_next_holder(self):
+        self.start()
+        self.store.put("leader", "a", self.store.grant())
+        release = self.store.delete("leader")
+        taken = self.store.put("leader", "b", self.store.grant())
+        self.assertIn("skipped leader", self.undo(f"{release}-{taken}").stdout)
+        self.assertEqual(self.store.values(), {"leader": "b"})
+
 
 class ByStamp(UndoCase):
     def start_with_deploy(self, *flags):
@@ -98,6 +107,28 @@ class ByStamp(UndoCase):
         self.assertEqual(done.stdout.splitlines()[:-1], ["- second"])
         self.assertIn(f"revisions up to {last - 1} are compacted", done.stderr)
         self.assertEqual(self.store.revision(), last)
+
+    def test_an_undo_that_fails_names_fixed_times_for_its_repetition(self):
+        self.start()
+        self.store.put_all({f"q/{number:03}": "v" * 1000 for number in range(300)})
+        self.member.ctl("quota", "set", "q/", "--bytes=500000")
+        self.store.delete_prefix("q/")
+        choice = ("--deleted", "--since=1h", "--apply")
+        advice = self.undo(*choice, code=1).stderr
+        self.assertNotRegex(advice, "same command|frees")
+        period = re.search(r"with (--since \S+ --until \S+) again", advice)[1].split()
+        self.member.ctl("quota", "remove", "q/")
+        self.undo(*choice, *period)
+        self.assertEqual(len(self.store.values()), 300)
+
+    def test_a_time_and_an_author_can_be_copied_from_the_list(self):
+        self.start("--heartbeat-interval=50", "--election-timeout=500")
+        self.store.put("key", lease=int(self.store.call("lease/grant", TTL=2)["ID"]))
+        wait_until("the lease has ended", lambda: not self.store.values())
+        newest = lines_of(self.undo("--limit=1", "-w", "json"))[0]
+        second = newest["time"].split(".")[0] + "Z"
+        self.undo(f"--by={newest['author']}", f"--since={second}", f"--until={second}", "--leased", "--apply")
+        self.assertEqual(self.store.values(), {"key": "v"})
 
     def test_wrong_choices_change_nothing(self):
         self.start()

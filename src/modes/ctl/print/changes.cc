@@ -178,7 +178,7 @@ std::string change_text(std::string_view title, const std::string* before, const
 
 std::string change_text_of_lines(std::string_view title, const std::vector<std::string>* before,
                                  const std::vector<std::string>* after, bool colours) {
-  const char kind = before == nullptr ? '+' : after == nullptr ? '-' : '~';
+  const char kind = after == nullptr ? '-' : before == nullptr ? '+' : '~';
   const std::vector<std::string> none;
   std::vector<std::string> lines = changed_lines(before == nullptr ? none : *before, after == nullptr ? none : *after);
   lines.insert(lines.begin(), std::string(1, kind) + " " + std::string(title));

@@ -15,18 +15,19 @@ using base::Code;
 using base::Status;
 using client::SkipReason;
 
-Exit revert_failure(const PastSession& session, const Status& status, const client::RevertCounts& counts) {
+Exit revert_failure(const PastSession& session, const Status& status, const client::RevertCounts& counts,
+                    const std::string& again) {
   namespace errors = wire::etcd_errors;
   std::string text = session.is_interrupted() ? "interrupted" : std::string(status.text());
   const auto changed = static_cast<int64_t>(counts.restored + counts.removed);
   if (changed > 0) text += "; " + base::pluralize(changed, "key is", "keys are") + " back already";
   if (errors::kPrefixQuotaExceeded.matches(status) || errors::kNoSpace.matches(status)) {
-    text += "; raise the quota and run the same command again";
+    text += "; raise the quota and run " + again + " again";
     if (!session.has_read_backup()) text += ". Do not compact, which would erase the old values";
   } else if (errors::kCompacted.matches(status)) {
-    text += "; the history was compacted meanwhile, so the same command now needs the backup";
+    text += "; the history was compacted meanwhile, so " + again + " now needs the backup";
   } else if (changed > 0) {
-    text += "; the same command finishes the job";
+    text += "; " + again + " finishes the job";
   }
   return cli::fail(session.is_interrupted() ? cli::kExitInterrupted : cli::kExitError, Status(status.code(), std::move(text)));
 }

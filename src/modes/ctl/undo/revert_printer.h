@@ -11,8 +11,9 @@
 
 namespace ctl {
 
-// The exit after an error, with what has been changed and how to go on.
-Exit revert_failure(const PastSession& session, const base::Status& status, const client::RevertCounts& counts = {});
+// The exit after an error, with what has been changed and how to go on. `again` names the command that finishes the job.
+Exit revert_failure(const PastSession& session, const base::Status& status, const client::RevertCounts& counts = {},
+                    const std::string& again = "the same command");
 
 // Prints the planned changes, and shows the progress.
 class RevertPrinter : public client::RevertObserver {

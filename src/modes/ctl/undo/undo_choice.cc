@@ -19,6 +19,8 @@ using base::Status;
 using cli::fail;
 using cli::kExitBadArguments;
 
+constexpr int64_t kLastMsOfSecond = 999;
+
 // "335" or "335-340".
 std::optional<client::ChangeSet::Range> parse_revisions(std::string_view text) {
   const size_t dash = text.find('-');
@@ -76,6 +78,8 @@ Exit read_changes(const Invocation& invocation, const UndoOptions& options, clie
     if (!parsed.ok()) return fail(kExitBadArguments, escape_line(parsed.status().text()));
     *time = *parsed;
   }
+  // The list shows whole seconds, and a change that it shows at that second is meant too.
+  if (changes.until_ms && options.until.contains(':') && !options.until.contains('.')) *changes.until_ms += kLastMsOfSecond;
   if (changes.since_ms > changes.until_ms.value_or(INT64_MAX)) return fail(kExitBadArguments, "--since is after --until");
   if (changes.since_ms > now_ms + wire::kClockToleranceMs) {
     return fail(kExitBadArguments, "--since is in the future; a time without a date is of today");
@@ -102,7 +106,12 @@ Status find_revisions(PastSession& session, const BackupFlags& flags, client::Ch
     before = std::max(earliest->before(), earliest->oldest());
     if (begin->before() == 0 && begin->oldest() > 1) {
       before = revision_in_backup_before(session, flags, begin->oldest(), *changes.since_ms);
-      if (!before.ok()) return needs_backup(begin->oldest(), before.status());
+      if (!before.ok()) {
+        const Status error = needs_backup(begin->oldest(), before.status());
+        if (last <= begin->oldest()) return error;
+        return Status(error.code(), std::format("{}. To choose only among the later changes, add the revisions {}-{}",
+                                                error.text(), begin->oldest() + 1, last));
+      }
     }
   } else if (end->oldest() > 1) {
     err << "note: revisions up to " << end->oldest() << " are compacted; --since reads the backup too\n";

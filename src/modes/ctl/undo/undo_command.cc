@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <ostream>
 
+#include "backup/time_text.h"
 #include "base/json/writer.h"
 #include "base/text/plural.h"
 #include "modes/ctl/own_commands.h"
@@ -27,7 +28,8 @@ A key goes back through its newest changes for as long as they are in the set. I
 set, if an earlier one of the set is not reverted, or if its lease has ended. An undo of several revisions also names deleted
 keys with a lease, such as released locks, and leaves them alone.
 
-The old values come from the history, or from the backup if that is compacted. If the command is interrupted, run it again.)";
+The old values come from the history, or from the backup if that is compacted. If the command is interrupted, run it again,
+with the times that it prints.)";
 
 class UndoPrinter final : public RevertPrinter {
  public:
@@ -91,6 +93,13 @@ void report_undo(const client::RevertCounts& counts, bool is_json, bool is_dry_r
       << "\n";
 }
 
+// A period like --since 10m moves. Run again later, it could hold only the undo's own writes, and revert those.
+std::string fixed_period(const client::ChangeSet& changes) {
+  if (!changes.since_ms && !changes.until_ms) return "";
+  const std::string since = changes.since_ms ? " --since " + backup::time_text(*changes.since_ms) : "";
+  return since + " --until " + backup::time_text(changes.until_ms.value_or(backup::unix_ms(base::RealClock())));
+}
+
 Exit undo_changes(PastSession& session, client::UndoRequest request, UndoOptions options, const Invocation& invocation) {
   Terminal& terminal = invocation.terminal;
   const bool is_preview = request.changes.needs_stamps() && !options.apply && !options.dry_run;
@@ -101,6 +110,8 @@ Exit undo_changes(PastSession& session, client::UndoRequest request, UndoOptions
   request.announces = options.values;
   request.write = {options.dry_run, std::max<uint64_t>(1, options.txn_ops_max)};
   session.catch_signals();
+  const std::string period = fixed_period(request.changes);
+  const std::string again = period.empty() ? "the same command" : "the command with" + period;
   Status status;
   if (invocation.arguments.empty()) status = find_revisions(session, options.backup, request.changes, terminal.err);
   const Result<client::History*> history =
@@ -112,13 +123,15 @@ Exit undo_changes(PastSession& session, client::UndoRequest request, UndoOptions
     status = session.run(client::undo(session.cluster(), **history, std::move(request), printer));
     counts = printer.counts;
   }
-  if (!status.ok()) return revert_failure(session, status, options.dry_run ? client::RevertCounts() : counts);
+  if (!status.ok()) return revert_failure(session, status, options.dry_run ? client::RevertCounts() : counts, again);
   report_undo(counts, session.is_json(), options.dry_run, terminal.out);
   if (counts.unstamped > 0) {
     terminal.err << "note: " << base::pluralize(static_cast<int64_t>(counts.unstamped), "change was", "changes were")
                  << " left out because the time or author is unknown or hidden; choose such changes by their revisions\n";
   }
-  if (is_preview && counts.restored + counts.removed > 0) terminal.err << "Nothing was changed. To do this, add --apply.\n";
+  if (is_preview && counts.restored + counts.removed > 0) {
+    terminal.err << "Nothing was changed. To do this, add --apply" << period << "\n";
+  }
   return check_nothing_refused(counts);
 }
 
