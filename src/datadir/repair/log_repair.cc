@@ -195,7 +195,8 @@ class LogRepair {
     if (!continues.ok()) {
       if (last >= head.index || (log.entries.empty() ? log.start.term : log.entries.back().term) > head.term) return refusal;
       // Each start raises the term. A log and a snap directory from an earlier run than the store were put back on purpose.
-      if (log.state.term < head.term && exported_index(disk_, config_.member_dir()) <= last) return refusal;
+      const Result<StoreHead> file = MemberDatabase(disk_, config_.member_dir()).head();
+      if (log.state.term < head.term && (!file.ok() || file->term < head.term)) return refusal;
       const storage::HardState state = log.state.term < head.term ? storage::HardState{head.term} : log.state;
       tail_ = {
           .metadata = log.metadata, .state = state, .before = head.index, .end = {read->segments.back().sequence, read->crc}};

@@ -131,8 +131,12 @@ class LiveCopy(unittest.TestCase):
         member.stop()
         shutil.rmtree(self.moments[2])
         copy_over(member.data_dir, self.moments[2])
-        self.assemble(wal=1, snap=1, store=2)
-        self.check_refuses("put back on purpose")
+        for wal in (1, 0):  # A backup under load reads the file later than the log.
+            with self.subTest(wal=wal):
+                self.assemble(wal=wal, snap=1, store=2)
+                self.check_refuses("put back on purpose")
+                shutil.rmtree(store_of(member))
+                self.check_starts_with(self.data[1])
 
     def test_a_learner_makes_no_difference(self):
         self.record(has_learner=True)
