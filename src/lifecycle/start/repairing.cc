@@ -63,12 +63,12 @@ class Repair final : public RepairStep {
  private:
   web::Outage outage() const;
   base::Status start(base::Duration pause);
-  void attempt(recovery::RepairSource source, size_t number);
-  void finish_attempt(recovery::RepairSource source, const RepairResult& result, base::Duration took);
+  void attempt(size_t number);
+  void finish_attempt(const RepairResult& result, base::Duration took);
   void serve_peers();
 
   const StepContext& context_;
-  recovery::RepairPlan plan_;
+  recovery::RepairPlan plan_;  // of the current try; other threads get copies
   const cluster::MemberProofs proofs_{plan_.self, random_secret()};
   Standby standby_;
   Runtime& runtime_ = standby_.runtime();
@@ -82,8 +82,8 @@ class Repair final : public RepairStep {
 Event Repair::run(const action::ReplaceStore& replace) {
   const base::Status started = std::exchange(has_begun_, true) ? base::Status() : start(replace.pause);
   if (!started.ok()) return Failure{started, kRepairFailed};
-  return standby_.run_once(
-      [&] { runtime_.loop().after(replace.pause, [&] { attempt(replace.plan.source, replace.number); }); });
+  plan_.source = replace.plan.source;  // The rest comes from the same survey as before.
+  return standby_.run_once([&] { runtime_.loop().after(replace.pause, [&] { attempt(replace.number); }); });
 }
 
 web::Outage Repair::outage() const {
@@ -108,11 +108,10 @@ base::Status Repair::start(base::Duration pause) {
   return context_.probes.answer(Probes::Clients::kReject, outage());
 }
 
-void Repair::attempt(recovery::RepairSource source, size_t number) {
+void Repair::attempt(size_t number) {
   if (standby_.is_finished()) return;
   if (!std::exchange(serves_peers_, true)) serve_peers();
   recovery::RepairPlan plan = plan_;
-  plan.source = source;
   recovery::FetchSnapshot fetch =
       recovery::fetch_from_peers(context_.config, runtime_.disk(), context_.ports.dial_options(), proofs_);
   const bool has_snapshot = leader_ != nullptr && leader_->snapshot.received().has_value();
@@ -133,16 +132,17 @@ void Repair::attempt(recovery::RepairSource source, size_t number) {
       [this, result, plan, fetch, number] {
         *result = recovery::repair_store(context_.config, runtime_.disk(), runtime_.clock(), plan, fetch, number);
       },
-      [this, source, result, has_snapshot, began = runtime_.clock().now()] {
+      [this, result, has_snapshot, began = runtime_.clock().now()] {
         if (has_snapshot && !result->ok()) leader_->snapshot.discard();
-        if (!standby_.is_finished()) finish_attempt(source, *result, runtime_.clock().now() - began);
+        if (!standby_.is_finished()) finish_attempt(*result, runtime_.clock().now() - began);
       });
 }
 
-void Repair::finish_attempt(recovery::RepairSource source, const RepairResult& result, base::Duration took) {
+void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.ok()) return standby_.finish(event::Done());
-  if (source != recovery::RepairSource::kPeers) {
-    const char* const name = source == recovery::RepairSource::kDatabaseFile ? datadir::kExportSource : datadir::kOwnLogSource;
+  if (plan_.source != recovery::RepairSource::kPeers) {
+    const char* const name =
+        plan_.source == recovery::RepairSource::kDatabaseFile ? datadir::kExportSource : datadir::kOwnLogSource;
     base::log::warn("cannot use this source for the repair", {{"source", name}, {"error", datadir::cause_of(result.error)}});
     return standby_.finish(event::StoreNotReplaced{result, took});
   }
@@ -151,7 +151,8 @@ void Repair::finish_attempt(recovery::RepairSource source, const RepairResult& r
     if (!result.listed.empty()) plan_.peers = result.listed;
     std::erase_if(plan_.peers, [this](const cluster::Member& peer) { return peer.id == plan_.self; });
     leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
-    leader_->snapshot.set_make_room([this] { return recovery::make_room_for_repair(context_.config, runtime_.disk(), plan_); });
+    leader_->snapshot.set_make_room(
+        [this, plan = plan_] { return recovery::make_room_for_repair(context_.config, runtime_.disk(), plan); });
   }
   const bool is_removed = result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto();
   if (!is_removed && std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {

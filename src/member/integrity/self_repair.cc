@@ -189,7 +189,8 @@ void SelfRepair::check_database(const std::shared_ptr<DatabaseCheck>& check, bas
   };
   scrub_worker(environment_).submit(step, [this, check, is_usable, began] {
     if (is_ending_) return;
-    *is_usable && !check->done() ? check_database(check, began) : on_source_checked(membership_.self(), began, *is_usable);
+    if (*is_usable && !check->done()) return check_database(check, began);
+    on_source_checked(membership_.self(), began, *is_usable);
   });
 }
 
@@ -206,7 +207,8 @@ void SelfRepair::ask_for_hash(const cluster::Member& peer) {
 
 void SelfRepair::on_source_checked(base::NodeId id, base::Instant began, bool is_sound) {
   next_check_at_[id] = clock_.now() + std::clamp(kDonorPauseFactor * (clock_.now() - began), kDonorPauseMin, kDonorPauseMax);
-  is_sound&& wants_source() ? restart(/*needs_peer=*/id != membership_.self()) : tick(clock_.now());
+  if (is_sound && wants_source()) return restart(/*needs_peer=*/id != membership_.self());
+  tick(clock_.now());
 }
 
 void SelfRepair::restart(bool needs_peer) {

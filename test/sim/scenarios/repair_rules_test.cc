@@ -291,7 +291,7 @@ TEST_CASE("repair: all members write a damaged value again from their database f
   group.check_all_have_the_keys();
 }
 
-TEST_CASE("scrub: all members write a damaged database file anew, and none rewrites a sound one that grows") {
+TEST_CASE("scrub: all members rewrite a damaged database file, and none rewrites a sound one that grows") {
   ScrubbingGroup group(/*keeps_database_file=*/true);
   for (int i = 0; i < 8; ++i) group.put_keys(2);
   for (const auto& machine : group.cluster.machines()) {
