@@ -40,6 +40,7 @@ class LeaderSnapshot final : private peer::Events {
   const std::optional<Received>& received() const { return received_; }
   void set_make_room(std::function<bool()> make_room) { receiver_.set_make_room(std::move(make_room)); }
   bool is_on_its_way() const { return received_.has_value() || receiver_.is_receiving(); }
+  bool is_removed() const { return is_removed_; }  // as a peer has answered
   void discard() { received_.reset(); }
 
  private:
@@ -47,7 +48,7 @@ class LeaderSnapshot final : private peer::Events {
   void on_unreachable(base::NodeId) override {}
   void on_snapshot_sent(base::NodeId, bool) override {}
   void on_gone(base::NodeId) override {}
-  void on_self_removed() override {}
+  void on_self_removed() override { is_removed_ = true; }
 
   raft::Message reply_to(const raft::Message& message, raft::MessageType type) const;
   void request_transfer(const raft::Message& heartbeat);
@@ -63,6 +64,7 @@ class LeaderSnapshot final : private peer::Events {
   std::optional<Received> received_;
   base::Instant next_rejection_at_{}, next_transfer_at_{};
   size_t transfers_ = 0;
+  bool is_removed_ = false;
 };
 
 }  // namespace lifecycle

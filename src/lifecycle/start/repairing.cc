@@ -134,6 +134,10 @@ void Repair::attempt(size_t number) {
       },
       [this, result, has_snapshot, began = runtime_.clock().now()] {
         if (has_snapshot && !result->ok()) leader_->snapshot.discard();
+        if (!result->ok() && leader_ != nullptr && leader_->snapshot.is_removed()) {
+          *result = {RepairResult::Outcome::kRemoved,
+                     {base::Code::kFailedPrecondition, "this member was removed from the cluster"}};
+        }
         if (!standby_.is_finished()) finish_attempt(*result, runtime_.clock().now() - began);
       });
 }

@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster
+from harness import Cluster, wait_until
 from harness.store_damage import DAMAGES, REPAIRED, SMALL_LOG, contents, fill, stop, wait_for_line, wait_until_repaired
 
 GO = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference")) / "etcd"
@@ -99,6 +99,18 @@ class AmongGoMembers(unittest.TestCase):
             shutil.rmtree(member.data_dir)
             self.assertIn(wait_until_repaired(member.launch())["source"], ("member m0", "member m1"))
             self.assertEqual(member.ctl(ROOT, "get", "key5", "--print-value-only").stdout.strip(), data[b"key5"].decode())
+
+    def test_with_authentication_a_removed_member_exits(self):
+        with Cluster(*SMALL_LOG, "--bcrypt-cost=4", programs=[GO, GO, None]) as cluster:
+            fill(cluster)
+            member = cluster.members[2]
+            member_id = cluster.id_of(member)
+            self.enable_auth(cluster)
+            stop(member)
+            DAMAGES["no store"](member)
+            wait_until("its removal", lambda: cluster.ctl(ROOT, "member", "remove", member_id, check=False).returncode == 0)
+            self.assertEqual(member.launch().wait(), 1)
+            self.assertIn("was removed from the cluster", member.log.lines[-1])
 
 
 if __name__ == "__main__":
