@@ -107,7 +107,8 @@ TEST_CASE("partial failure: a stuck leader hands over although its followers' st
     ServingGroup group(seed);
     group.start_clients();
     for (const size_t number : {1, 2}) group[number].commit_worker().set_cost([] { return 2200ms; });
-    for (int i = 0; i < 5; ++i) {
+    // A stalled store blocks applying only after up to three rounds, and the leader then waits for two of the others' writes.
+    for (int i = 0; i < 6; ++i) {
       if (i == 1) stall(group);
       group.write_bulk(1);
       group.run_for(3s);
