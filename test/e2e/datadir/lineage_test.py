@@ -6,7 +6,6 @@ import re
 import shutil
 import subprocess
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
@@ -136,8 +135,10 @@ class PlainFlags(LineageCase):
             start_together(*rolled_back)
             for i in range(60):
                 wait_until("a put", lambda i=i: put(rolled_back[0], b"new%d" % i, b"history"))
+            for sidecar in sidecars.values():
+                sidecar.has_answered = False
             wait_for_line(third.launch(), "elected leader")
-            time.sleep(0.5)
+            wait_until("two comparisons and a snapshot fail", lambda: all(one.has_answered for one in sidecars.values()))
             for member in (*rolled_back, third):
                 sidecars[member].status = None  # heal() would cut the streams.
             wait_until("a verdict or a snapshot", lambda: re.search("other log entries|applied snapshot", third.log.text()), 60)

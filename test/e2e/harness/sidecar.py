@@ -16,6 +16,7 @@ class Sidecar:
         self.flags = [f"--listen-peer-urls={member.peer_url}"]
         self.status = None
         self.path = b""
+        self.has_answered = False  # with the status
         self.clients = []
         self.listener = socket.create_server(("127.0.0.1", harness.free_port()))
         member.peer_url = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
@@ -58,6 +59,7 @@ class Sidecar:
                 body = b"" if status == 204 else b"from the proxy\n"
                 head = b"HTTP/1.1 %d Status\r\nContent-Length: %d\r\nConnection: close\r\n\r\n" % (status, len(body))
                 client.sendall(head + body)
+                self.has_answered = True
                 client.recv(1 << 16)  # Closing with unread bytes would reset the connection.
                 return
             with socket.create_connection(("127.0.0.1", int(self.target_url.rsplit(":", 1)[1]))) as server:

@@ -66,9 +66,9 @@ class LostVolume(unittest.TestCase):
         disk = faulty_disk.FaultyDisk(member.data_dir)
         member.environment = disk.environment
         disk.set_control(faulty_disk.FULL, 1)
-        wait_for_line(member.launch(), "the fault is in this member's own disk")
         began = time.monotonic()
-        time.sleep(4)
+        wait_for_line(member.launch(), "the fault is in this member's own disk")
+        wait_until("four fetches", lambda: member.log.text().count(FETCHES) >= 4)
         fetches = member.log.text().count(FETCHES)
         self.assertLessEqual(fetches, 2 + time.monotonic() - began)
         disk.set_control(faulty_disk.FULL, 0)
