@@ -1,4 +1,4 @@
-// How a survey treats blocks that give I/O errors. Blocking.
+// How a survey and the repair of a log treat blocks that give I/O errors. Blocking.
 #pragma once
 
 #include <memory>

@@ -22,8 +22,8 @@ enum { kStandsStill = 255 }; /* of kSlow */
  * tables takes 100 ms instead. */
 enum { kAsTheyAre, kCached, kBlocked, kSlowUnsupported, kSlowAlwaysRefused, kSlowTables };
 /* Of kBroken. Reads fail with EIO or return a wrong byte, in the store or in all files of a member; or writes fail with EIO;
- * or only reads of the log do. */
-enum { kNothing, kStoreReadsFail, kAllReadsFail, kStoreReadsLie, kAllReadsLie, kWritesFail, kLogReadsFail };
+ * or only reads of the log do, or of value files. */
+enum { kNothing, kStoreReadsFail, kAllReadsFail, kStoreReadsLie, kAllReadsLie, kWritesFail, kLogReadsFail, kValueReadsFail };
 
 static volatile unsigned char* control;
 
@@ -73,6 +73,7 @@ static ssize_t spoil(int file, char* to, ssize_t got) {
   const int mode = told(kBroken);
   if (mode == kNothing || mode == kWritesFail || got <= 0) return got;
   if (mode == kLogReadsFail && !is_named(file, ".wal")) return got;
+  if (mode == kValueReadsFail && !is_value_file(file)) return got;
   if (!is_named(file, mode == kStoreReadsFail || mode == kStoreReadsLie ? "/member/store/" : "/member/")) return got;
   if (mode == kStoreReadsLie || mode == kAllReadsLie) {
     for (ssize_t at = got / 2 % 512; at < got; at += 512) to[at] ^= 4;

@@ -17,6 +17,7 @@
 #include "datadir/found_store.h"
 #include "datadir/member_database.h"
 #include "datadir/proof/log_match.h"
+#include "datadir/read_errors.h"
 #include "datadir/repair/damaged_values.h"
 #include "datadir/repair/past_repairs.h"
 #include "datadir/repair/reached_index.h"
@@ -186,7 +187,6 @@ class LogRepair {
     // Without the probe, Go etcd has written the end of this log, and the store may be left from before that.
     const Result<bool> has_stopped = MemberDatabase(disk_, config_.member_dir()).is_final();
     const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir_, wal_options(config_));
-    if (storage::may_pass(read.status())) return read.status();
     if (!has_stopped.ok() || !read.ok() || read->contents.is_shortened) return refusal;
     const storage::WalContents& log = read->contents;
     const bool may_be_torn_copy = uses_file_ && !*has_stopped && log.cut_bytes == 0;
@@ -256,10 +256,15 @@ class LogRepair {
 }  // namespace
 
 Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const Survey& found,
-                  const WaitForLock& wait) {
+                  const WaitForLock& wait, bool read_errors_have_lasted) {
   const base::Instant began = clock.now();
-  LogRepair repair(config, disk, found);
+  ReadErrorDisk watched(disk, read_errors_have_lasted);
+  LogRepair repair(config, watched, found);
   Status done = repair.examine(wait);
+  // A check that could not read a file has missed its evidence, such as another history or a later entry.
+  if (const Status failed = watched.first_error(); !failed.ok() && !read_errors_have_lasted) {
+    return {Code::kUnavailable, std::string(failed.text()), failed.cause()};
+  }
   if (done.ok()) done = repair.restart_log();
   if (!done.ok()) return done;
   const base::Duration took = clock.now() - began;

@@ -24,8 +24,13 @@
 namespace datadir {
 
 // REQUIRES: `found` has a log that is damaged or cannot be read. An error says why the log cannot be repaired.
+// Once read errors have lasted, they count as damage.
 base::Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const Survey& found,
-                        const WaitForLock& wait);
+                        const WaitForLock& wait, bool read_errors_have_lasted = false);
+// Whether that error is of a read that may succeed later. The repair has then changed nothing.
+inline bool is_failed_read(const base::Status& error) {
+  return error.code() == base::Code::kUnavailable && error.cause() == base::Cause::kIoError;
+}
 
 // After Wal::encode_restart(): moves all segments but the last to `wal_dir`/damaged.set-aside-N. Failures are logged.
 void set_old_segments_aside(io::Disk& disk, const std::string& wal_dir);

@@ -35,6 +35,7 @@ struct RecordDivergence {
   std::string cause;
 };
 struct WaitForReads {  // that give I/O errors
+  base::Status error;
   base::Duration pause;
   base::Duration survey_took;  // A read that fails may take long.
 };

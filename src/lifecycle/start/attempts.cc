@@ -58,7 +58,7 @@ datadir::SurveyOptions Attempts::survey_options() const {
 }
 
 void Attempts::record_survey(const datadir::Survey& survey) {
-  if (survey.read_error.ok()) read_errors = {};
+  if (survey.read_error.ok() && survey.log.state != datadir::Survey::Log::State::kDamaged) read_errors = {};
 }
 
 void Attempts::record(const Action& action, const Event& outcome) {
@@ -73,6 +73,8 @@ void Attempts::record(const Action& action, const Event& outcome) {
     read_errors.were_met_by_opening = storage::may_pass(open_failed->error);
   } else if (const auto* const not_repaired = std::get_if<event::LogNotRepaired>(&outcome)) {
     start.log_repair_error = not_repaired->error;
+    // The first try may have read for long before the error began.
+    if (read_errors.lasted > base::Duration(0)) read_errors.lasted += not_repaired->took;
   } else if (const auto* const failed = std::get_if<event::StoreNotReplaced>(&outcome)) {
     const auto& tried = std::get<action::ReplaceStore>(action);
     const auto* const repair = std::get_if<Repairing>(&before);

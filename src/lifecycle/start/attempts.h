@@ -40,7 +40,7 @@ struct Attempts {
     base::Status log_repair_error;
   };
 
-  // Until a survey has no read error, or the member has been open.
+  // Until a survey has neither a read error nor a damaged log, or the member has been open.
   struct ReadErrors {
     base::Duration lasted{0};
     bool were_met_by_opening = false;

@@ -73,7 +73,7 @@ void Life::act(const Action& action) {
       [&](const action::RecordDivergence& record) { shell_.record_divergence(record, done); },
       [&](const action::WaitForReads& wait) {
         if (attempts_.read_errors.lasted == base::Duration(0)) {
-          base::log::warn("cannot read a file; trying again before it counts as damaged", {{"error", survey_.read_error}});
+          base::log::warn("cannot read a file; trying again before it counts as damaged", {{"error", wait.error}});
         }
         shell_.pause(wait.pause, done);
       },
@@ -93,10 +93,14 @@ void Life::act(const Action& action) {
 }
 
 Event Life::restart_log() {
-  const base::Status repaired = datadir::repair_log(config_, shell_.disk(), shell_.clock(), survey_, shell_.wait_for_store());
+  const base::Instant began = shell_.clock().now();
+  const base::Status repaired = datadir::repair_log(config_, shell_.disk(), shell_.clock(), survey_, shell_.wait_for_store(),
+                                                    attempts_.survey_options().read_errors_have_lasted);
   if (repaired.ok()) return event::Done();
-  base::log::info("cannot repair the log from the store", {{"reason", datadir::cause_of(repaired)}});
-  return event::LogNotRepaired{repaired};
+  if (!datadir::is_failed_read(repaired)) {
+    base::log::info("cannot repair the log from the store", {{"reason", datadir::cause_of(repaired)}});
+  }
+  return event::LogNotRepaired{repaired, shell_.clock().now() - began};
 }
 
 void Life::on_done(const Event& outcome) {

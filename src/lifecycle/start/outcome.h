@@ -36,6 +36,7 @@ struct DirectoryChanged {};
 // --- of repairs ---
 struct LogNotRepaired {
   base::Status error;
+  base::Duration took{0};
 };
 struct StoreNotReplaced {
   recovery::RepairResult result;

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "datadir/repair/log_repair.h"
 #include "datadir/repair/store_finding.h"
 #include "storage/damage.h"
 #include "storage/recovery_advice.h"
@@ -176,15 +177,21 @@ class Planner {
 
   // Instead of a refusal that a failed read may have caused. Either the error passes, or a later survey takes it for damage.
   std::optional<Action> wait_for_reads() const {
-    const base::Duration waited = attempts_.read_errors.lasted;
-    if (!config_.self_repair || survey_.read_error.ok() || waited >= storage::kIoErrorPatience) return std::nullopt;
+    const bool has_lasted = attempts_.read_errors.lasted >= storage::kIoErrorPatience;
+    if (!config_.self_repair || survey_.read_error.ok() || has_lasted) return std::nullopt;
+    return wait_after(survey_.read_error);
+  }
+
+  Action wait_after(const Status& read_error) const {
     // The first survey may have spent its time before the error began, as in a wait for the store's lock.
-    return action::WaitForReads{kReadRetryPause, waited > base::Duration(0) ? survey_.took : base::Duration(0)};
+    const bool has_waited = attempts_.read_errors.lasted > base::Duration(0);
+    return action::WaitForReads{read_error, kReadRetryPause, has_waited ? survey_.took : base::Duration(0)};
   }
 
   std::optional<Action> repair_log() const {
+    if (datadir::is_failed_read(start_.log_repair_error)) return wait_after(start_.log_repair_error);
     if (!config_.self_repair || !start_.log_repair_error.ok() || log_.misfit.ok() || is_store_in_doubt()) return std::nullopt;
-    if (log_.state == LogState::kDamaged) return action::RestartLog();
+    if (log_.state == LogState::kDamaged) return wait_for_reads().value_or(action::RestartLog());
     return std::nullopt;
   }
 

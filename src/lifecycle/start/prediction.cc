@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "datadir/repair/damaged_values.h"
+#include "datadir/repair/log_repair.h"
 #include "datadir/repair/recent_writes.h"
 #include "io/overlay_disk.h"
 #include "lifecycle/start/life.h"
@@ -28,7 +29,8 @@ class Prediction final : public Shell {
 
   void announce(const Action& action) override {
     const base::Status& log_repair = life_.attempts().start.log_repair_error;
-    if (std::exchange(is_restarting_log_, std::holds_alternative<action::RestartLog>(action))) {
+    const bool has_tried = std::exchange(is_restarting_log_, std::holds_alternative<action::RestartLog>(action));
+    if (has_tried && !datadir::is_failed_read(log_repair)) {
       steps_.push_back(log_repair.ok() ? "repairs the log, which then continues the member's data"
                                        : "cannot repair the log: " + datadir::cause_of(log_repair));
     }

@@ -312,6 +312,23 @@ class ThreeMembers(unittest.TestCase):
                 self.assertEqual([member.status()["header"]["member_id"] for member in cluster.members], ids)
                 cluster.wait_for_equal_hashes()
 
+    def test_a_read_error_that_passes_during_the_repair_of_a_log_costs_no_id(self):
+        for flags in ((), ("--initial-cluster-state=auto",)):
+            with self.subTest(flags=flags), Cluster(*flags) as cluster:
+                data = fill(cluster)
+                member = cluster.followers()[0]
+                member_id = member.status()["header"]["member_id"]
+                member.stop()
+                overwrite(wal_of(member), data[b"key5"], "*.wal")
+                disk = faulty_disk.FaultyDisk(member.root)
+                member.environment = disk.environment
+                disk.set_control(faulty_disk.BROKEN, faulty_disk.VALUE_READS_FAIL)  # Only the repair needs the values.
+                self.assertIn(".values", wait_for_line(member.launch(), "cannot read a file"))
+                disk.set_control(faulty_disk.BROKEN, 0)
+                self.assertEqual(wait_until("all data", lambda member=member: contents(member)), data)
+                self.assertEqual(member.status()["header"]["member_id"], member_id)
+                self.assertEqual((repairs_of(member), set_aside(member)), (["its own store"], []))
+
 
 class Backup(unittest.TestCase):
     def test_it_restores_every_revision_after_a_repair(self):

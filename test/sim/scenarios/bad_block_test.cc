@@ -1,14 +1,20 @@
 // Damage in a stopped member's log, and whether its store makes up for it (src/datadir/repair/log_repair.h).
 #include <doctest/doctest.h>
 
+#include <atomic>
+
 #include "datadir/data_dir.h"
 #include "datadir/repair/log_repair.h"
 #include "datadir/repair/past_repairs.h"
 #include "datadir/small_files.h"
+#include "io/disk_wrappers.h"
+#include "io/tree.h"
 #include "member/integrity/self_repair.h"
 #include "member/replication/raft_driver.h"
+#include "sim/harness/files.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/three.h"
+#include "unit/start.h"
 
 namespace sim {
 namespace {
@@ -156,6 +162,86 @@ TEST_CASE("bad block: a power cut at any step of the repair of a log is harmless
     REQUIRE(repair_if_damaged(group.cluster, machine).ok());
     group.check_that_all_serve();
   }
+}
+
+// One read gives an I/O error.
+class FlakyDisk final : public io::ForwardingDisk {
+ public:
+  FlakyDisk(io::Disk& inner, int sound_reads) : ForwardingDisk(inner), sound_reads_(sound_reads) {}
+  bool has_failed() const { return sound_reads_ < 0; }
+
+ private:
+  struct File final : io::ForwardingFile {
+    File(std::unique_ptr<io::File> inner, FlakyDisk& owner) : ForwardingFile(std::move(inner)), disk(owner) {}
+    base::Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
+      if (disk.sound_reads_-- != 0) return ForwardingFile::read_at(offset, into, n);
+      return base::Status(base::Code::kInternal, "read: input/output error", base::Cause::kIoError);
+    }
+    FlakyDisk& disk;
+  };
+  std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override {
+    return std::make_unique<File>(std::move(file), *this);
+  }
+
+  std::atomic<int> sound_reads_;
+};
+
+TEST_CASE("bad block: one failed read does not change whether a log that ends before the store is repaired") {
+  for (const bool is_same_history : {true, false}) {
+    CAPTURE(is_same_history);
+    BadBlocks group(1);
+    Machine& machine = group.cluster.machine(0);
+    const std::string store = machine.config().paths().store();
+    const auto commit = [&](const char* value) {
+      group.put(value);
+      group.cluster.world().run_for(10s);
+    };
+    group.kill_all();
+    std::unique_ptr<io::MemDisk> fork = machine.disk().clone();
+    group.bring_back();
+    commit("in the copy");
+    const std::unique_ptr<io::MemDisk> copy = machine.disk().clone();
+    if (!is_same_history) {
+      group.kill_all();
+      machine.replace_disk(std::move(fork));
+      group.bring_back();
+    }
+    for (const char* value : {"only in the store", "later"}) commit(value);
+    group.kill_all();
+    REQUIRE((io::remove_tree(*copy, store).ok() && io::make_dirs(*copy, store).ok()));
+    for (const std::string& path : list_files(machine.disk(), store)) {
+      REQUIRE(io::write_file_durably(*copy, path, *io::read_file(machine.disk(), path, 1u << 30)).ok());
+    }
+
+    const StartShell::Steps steps{[](const auto&...) { return base::Status(); },
+                                  [](const auto&) { return base::Status(base::Code::kInternal, "no store is damaged"); }};
+    bool has_failed = true;
+    for (int read = 0; has_failed; ++read) {
+      CAPTURE(read);
+      const std::unique_ptr<io::MemDisk> disk = copy->clone();
+      FlakyDisk flaky(*disk, read);
+      (void)StartShell::start(machine.config(), flaky, steps);
+      CHECK(datadir::load_past_repairs(*disk, machine.config().member_dir()).total == (is_same_history ? 1 : 0));
+      has_failed = flaky.has_failed();
+    }
+  }
+}
+
+TEST_CASE("bad block: the database file repairs a log once a value of the store has stayed unreadable") {
+  BadBlocks group(1);
+  Machine& machine = group.cluster.machine(0);
+  group.put(std::string(20'000, 'v'));
+  group.cluster.world().run_for(10s);
+  group.kill_all();
+  BadBlocks::damage(machine, "early");
+  machine.has_bad_block = true;
+  for (const std::string& path : list_files(machine.disk(), machine.config().paths().store())) {
+    if (path.ends_with(".values")) machine.disk().spoil_block_for_test(path, 5000, io::MemDisk::BlockFault::kUnreadable);
+  }
+  machine.disk().drop_cache_for_test();
+  REQUIRE(repair_if_damaged(group.cluster, machine).ok());
+  CHECK(datadir::load_past_repairs(machine.disk(), machine.config().member_dir()).recent.back().source == "member/snap/db");
+  group.check_that_all_serve();
 }
 
 }  // namespace

@@ -300,6 +300,22 @@ TEST_CASE("plan: a log that cannot be read is restarted only after the error has
   CHECK(std::get<action::Refuse>(walk.next()).failure.error == kUnreadable);
 }
 
+TEST_CASE("plan: the repair of a log waits for its own failed reads, and counts the time that they take") {
+  const event::LogNotRepaired failed_read{{base::Code::kUnavailable, "input/output error", base::Cause::kIoError}, 8s};
+  for (const char* cluster_state : {"new", "auto"}) {
+    Walk walk(cluster_state);
+    walk.survey.log = {.state = PlanLog::kDamaged, .exists = true, .error = kCorrupt, .misfit = kCorrupt};
+    for (int tries = 0; tries < 3; ++tries) {
+      CHECK_FALSE(walk.attempts.survey_options().read_errors_have_lasted);
+      walk.take<action::RestartLog>(failed_read);
+      walk.take<action::WaitForReads>();
+      walk.attempts.record_survey(walk.survey);
+    }
+    CHECK(walk.attempts.survey_options().read_errors_have_lasted);
+    CHECK(walk.wants<action::RestartLog>());
+  }
+}
+
 TEST_CASE("plan: any refusal after a failed read waits, and the patience begins anew once all reads have succeeded") {
   const base::Status in_doubt(base::Code::kFailedPrecondition, "cannot choose");
   for (const char* cluster_state : {"new", "auto"}) {
