@@ -120,26 +120,31 @@ std::string_view content_type_of(std::string_view value) {
   return text ? "text/plain; charset=utf-8" : "application/octet-stream";
 }
 
+using ValueSlot = member::SlotPool::Slot;
+
 // The time and the author only add to a response, so an error in reading them does not fail it.
-void send_with_stamp(const RestRequestPtr& request, int64_t revision, HttpResponse response) {
+// `slot` is that of a long value, which stays in memory for as long as that read takes.
+void send_with_stamp(const RestRequestPtr& request, int64_t revision, HttpResponse response, const ValueSlot& slot) {
   stamppb::StampsRequest ask;
   ask.add_keys(request->key);
   ask.add_revisions(revision);
   ask.set_serializable(true);  // This member has just read that revision.
   const auto held = std::make_shared<HttpResponse>(std::move(response));
-  call(request->site, request, "/browsepb.Browse/Stamps", ask.SerializeAsString(), [request, held](const LocalAnswer& answer) {
-    stamppb::StampsResponse found;
-    if (answer.status.ok() && found.ParseFromString(answer.message) && found.stamps_size() == 1) {
-      const stamppb::Stamp& stamp = found.stamps(0);
-      const std::string author = client::author_text(stamp);
-      if (stamp.unix_ms() != 0) held->headers.append("X-Etcd-Time", base::utc_time_text(stamp.unix_ms()));
-      if (!author.empty()) held->headers.append("X-Etcd-Author", base::percent_encoded(author, ":@"));
-    }
-    request->finish(std::move(*held));
-  });
+  call(request->site, request, "/browsepb.Browse/Stamps", ask.SerializeAsString(),
+       [request, held, slot](const LocalAnswer& answer) {
+         stamppb::StampsResponse found;
+         if (answer.status.ok() && found.ParseFromString(answer.message) && found.stamps_size() == 1) {
+           const stamppb::Stamp& stamp = found.stamps(0);
+           const std::string author = client::author_text(stamp);
+           if (stamp.unix_ms() != 0) held->headers.append("X-Etcd-Time", base::utc_time_text(stamp.unix_ms()));
+           if (!author.empty()) held->headers.append("X-Etcd-Author", base::percent_encoded(author, ":@"));
+         }
+         request->finish(std::move(*held));
+       });
 }
 
-void send_value(const RestRequestPtr& asked, const Precondition& precondition, std::string_view message) {
+void send_value(const RestRequestPtr& asked, const Precondition& precondition, std::string_view message,
+                const ValueSlot& slot) {
   const RestRequest& request = *asked;
   wire::ResponseHeader header;
   wire::KeyValue pair;
@@ -166,7 +171,7 @@ void send_value(const RestRequestPtr& asked, const Precondition& precondition, s
   response.headers.append("X-Etcd-Create-Revision", std::to_string(pair.create_revision));
   response.headers.append("X-Etcd-Version", std::to_string(pair.version));
   if (pair.lease != 0) response.headers.append("X-Etcd-Lease", base::hex(static_cast<uint64_t>(pair.lease)));
-  send_with_stamp(asked, revision, std::move(response));
+  send_with_stamp(asked, revision, std::move(response), slot);
 }
 
 // The headers depend on the whole value, so it is collected first. That waits while the connection has unread values.
@@ -174,7 +179,7 @@ asio::awaitable<void> collect_value(RestRequestPtr request, Precondition precond
   constexpr auto kBacklogPollInterval = std::chrono::milliseconds(20);
   const rpc::MemoryAccount& account = *request->http().connection;
   asio::steady_timer pause(request->site->home);
-  member::SlotPool::Slot slot = co_await take_value_slot(request);
+  ValueSlot slot = co_await take_value_slot(request);
   while (account.has_response_backlog()) {
     slot.reset();
     if (request->call->closed()) co_return;
@@ -183,7 +188,7 @@ asio::awaitable<void> collect_value(RestRequestPtr request, Precondition precond
     if (!account.has_response_backlog()) slot = co_await take_value_slot(request);
   }
   const Result<std::string> message = co_await read_all_chunks(std::move(source));
-  message.ok() ? send_value(request, precondition, *message) : request->fail(message.status());
+  message.ok() ? send_value(request, precondition, *message, slot) : request->fail(message.status());
 }
 
 void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revision) {
@@ -196,7 +201,7 @@ void get_value(const SitePtr& site, const RestRequestPtr& request, int64_t revis
   call(site, request, "/etcdserverpb.KV/Range", wire::encode(range),
        [site, request, precondition = *precondition](LocalAnswer answer) {
          if (!answer.status.ok()) return request->fail(answer.status);
-         if (!answer.source) return send_value(request, precondition, answer.message);
+         if (!answer.source) return send_value(request, precondition, answer.message, nullptr);
          auto source = std::make_shared<SourceReader>(site->home.get_executor(), std::move(answer.source), request->http());
          net::spawn(site->home.get_executor(), "rest value", collect_value(request, precondition, std::move(source)));
        });
@@ -366,6 +371,18 @@ asio::awaitable<stamppb::StampsResponse> stamps_of_page(RestRequestPtr request, 
   co_return found;
 }
 
+// A long page stays in memory while its stamps are read, so it needs a slot. Waiting for one with the page would bound nothing,
+// so the page is dropped and read again. The first read has made the second as current as the caller asked for.
+asio::awaitable<LocalAnswer> read_folder_page(RestRequestPtr request, browsepb::ListRequest list, ValueSlot* slot) {
+  {
+    LocalAnswer first = co_await call_service(request->site, request, "/browsepb.Browse/List", list.SerializeAsString());
+    if (slot == nullptr || first.message.size() < rpc::kChunkBytesMin) co_return first;
+  }
+  *slot = co_await take_value_slot(request);
+  list.set_serializable(true);
+  co_return co_await call_service(request->site, request, "/browsepb.Browse/List", list.SerializeAsString());
+}
+
 // The query that continues after `page`. REQUIRES: the page has entries.
 std::string next_page_query(const RestRequest& request, const browsepb::ListResponse& page) {
   std::string query = "?after=" + base::percent_encoded(page.entries().rbegin()->name());
@@ -377,11 +394,12 @@ std::string next_page_query(const RestRequest& request, const browsepb::ListResp
 
 // Plain text has no place for "more", so without a limit it lists the whole folder, page by page. Each page is read at the
 // revision that is then current. A failure after the first page aborts the connection, so that the list does not look complete.
-asio::awaitable<void> list_folder(SitePtr site, RestRequestPtr request, int64_t limit) {
+asio::awaitable<void> list_folder(RestRequestPtr request, int64_t limit) {
   const bool as_text = wants_text(*request), lists_all = as_text && limit == 0 && request->http().method == "GET";
   browsepb::ListRequest list = folder_request(*request, lists_all ? kFolderPageEntries : limit);
   for (bool streaming = false;; streaming = true) {
-    const LocalAnswer answer = co_await call_service(site, request, "/browsepb.Browse/List", list.SerializeAsString());
+    ValueSlot slot;
+    const LocalAnswer answer = co_await read_folder_page(request, list, as_text ? nullptr : &slot);
     browsepb::ListResponse page;
     const Status read = answer.status.ok() && !page.ParseFromString(answer.message) ? mvcc::errors::malformed() : answer.status;
     if (!read.ok() && !streaming) request->fail(read);
@@ -416,7 +434,7 @@ void get(const SitePtr& site, const RestRequestPtr& request) {
   if (*revision != 0) {
     return request->fail(Status(Code::kInvalidArgument, "rev is for a key, or for all keys with ?prefix"));
   }
-  net::spawn(site->home.get_executor(), "rest folder", list_folder(site, request, *limit));
+  net::spawn(site->home.get_executor(), "rest folder", list_folder(request, *limit));
 }
 
 // --- writes ---
