@@ -80,7 +80,6 @@ Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const 
   Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson});
   if (exit.code != kExitOk) return exit;
   is_json = setup.printer->format() == Format::kJson;
-  setup.config.quiet = options.stamps;  // Go etcd rejects the call
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
   const WalkOptions walk_options{invocation.arguments.empty() ? "" : invocation.arguments[0], options.depth, options.sizes};
