@@ -61,6 +61,8 @@ ROWS = {
     # Lists show each caller only the keys it may read.
     "Browse.List": [(USER, {}, ""), (USER, {"prefix": text(IN)}, "")],
     "Browse.History": [(READ, encoded(key=IN), ""), (READ, dict(encoded(key=IN), serializable=True), "")],
+    "Browse.Stamps": [(READ, field(1, 2) + field(2, IN.encode()), "")],
+    "Browse.FindTime": [(USER, field(1, 1), "")],
     "Browse.Members": [(USER, {}, ""), (LOGIN, {"caller_only": True}, "")],
     "Browse.Fitness": [(LOGIN, {}, "")],
     "Browse.Usage": [(READ, {"prefix": text(IN)}, "")],
@@ -241,7 +243,7 @@ class Matrix(unittest.TestCase):
 
     def call_grpc(self, rpc, message, token, credentials):
         """Whether the call returned a message."""
-        package = "grpc.health.v1" if rpc.startswith("Health") else "etcdserverpb"
+        package = {"Health": "grpc.health.v1", "Browse": "browsepb"}.get(rpc.split(".")[0], "etcdserverpb")
         extra = [(b"token", token.encode())] if token else []
 
         def wrap(plain):

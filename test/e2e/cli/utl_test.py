@@ -229,7 +229,7 @@ class StoppedMember(unittest.TestCase):
         path = str(self.root / "saved.db")
         self.assertEqual(self.utl("bbolt", "check", path).stdout, "OK\n")
         self.assertEqual(self.utl("bbolt", "buckets", path).stdout.split(),
-                         sorted("alarm auth authRoles authUsers cluster key lease members members_removed meta".split()))
+                         "alarm auth authRoles authUsers cluster key lease members members_removed meta stamps".split())
         keys = self.utl("bbolt", "keys", path, "meta").stdout.split()
         self.assertEqual(keys, sorted(keys))
         self.assertIn("storageVersion", keys)

@@ -108,7 +108,7 @@ class Takeover(unittest.TestCase):
             member.stop()
             store = member.data_dir / "member/store"
             manifest = store / (store / "CURRENT").read_text().strip()
-            edits = manifest.read_bytes().replace(b"format 3", b"format 4")
+            edits = manifest.read_bytes().replace(b"format 4", b"format 5")
             crc = legacy_log.crc32c(edits[6:7 + struct.unpack_from("<H", edits, 4)[0]], 0)
             manifest.write_bytes(struct.pack("<I", ((crc >> 15 | crc << 17) + 0xa282ead8) & 0xffffffff) + edits[4:])
             for log in store.glob("*.recent"):
@@ -120,12 +120,12 @@ class Takeover(unittest.TestCase):
             for flags in [], ["--initial-cluster-state=auto"], ["--force-new-cluster"]:
                 member.flags = flags
                 self.assertEqual(member.launch().wait(), 1)
-                self.assertIn("the store has format 4", member.log.text())
+                self.assertIn("the store has format 5", member.log.text())
                 self.assertNotIn("damaged", member.log.text())
             for command in (["check", member.data_dir], ["hashkv", member.data_dir], ["defrag", data_dir],
                             ["salvage", data_dir, saved], ["snapshot", "save", data_dir, saved],
                             ["migrate", data_dir, "--target-version=3.7"]):
-                self.assertIn("the store has format 4", utl(*command).stderr, command)
+                self.assertIn("the store has format 5", utl(*command).stderr, command)
             self.assertEqual(files(), before)
 
     def test_migrate_waits_for_a_downgrade_that_a_crash_has_interrupted(self):

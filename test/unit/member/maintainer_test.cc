@@ -53,6 +53,7 @@ struct MaintainedStore {
     db.open();
     commits.emplace(member::EngineCommits::Parts{.backend = *db.backend,
                                                  .environment = machine.environment,
+                                                 .flush = [] {},
                                                  .may_commit = [this] { return !consensus.mid_entry; },
                                                  .may_write_ahead = [this] { return consensus.mid_entry; },
                                                  .awaits_commit = [] { return false; },

@@ -323,7 +323,7 @@ TEST_CASE("bolt: a store's rows go out through a view and come back through an e
   storage::MemoryEngine copy;
   const auto imported = storage::bolt::import_rows(**reader, copy);
   REQUIRE(imported.ok());
-  CHECK(imported->rows == 9 * 200);
+  CHECK(imported->rows == 10 * 200);
   CHECK(imported->skipped == 0);
   const auto left = view->iterate(), right = copy.iterate();
   left->seek("a");
@@ -414,7 +414,9 @@ TEST_CASE("bolt: a snapshot of real etcd is read, hashed as etcdutl does, import
   REQUIRE(file.ok());
   auto reader = Reader::open(std::move(*file));
   REQUIRE(reader.ok());
-  CHECK((*reader)->buckets() == storage::bolt::bucket_names());
+  auto names_of_go = storage::bolt::bucket_names();
+  std::erase(names_of_go, "stamps");
+  CHECK((*reader)->buckets() == names_of_go);
   CHECK((*reader)->size_bytes() == 57344);
   storage::bolt::DatabaseHash hash((*reader)->buckets());
   Database database = empty_database();
