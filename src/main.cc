@@ -49,7 +49,7 @@ struct Mode {
 
 // The Makefile reads the names for the links from these rows.
 constexpr Mode kModes[] = {
-    {"server", nullptr, "start", "run a member", start_main},
+    {"server", nullptr, "start|check", "run a member, or check its flags", start_main},
     {"ctl", "etcdctl", "", "talk to a cluster", ctl::ctl_main},
     {"utl", "etcdutl", "", "work on the files of a stopped member", cli::utl_main},
     {"benchmark", "benchmark", "", "put load on a cluster", cli::benchmark_main},
@@ -118,10 +118,11 @@ int start_main(int argc, char** argv) {
   if (argc > 2 && std::string_view(argv[2]) == "start") {
     return run_without(run_server, {"etcd"}, argc, argv, 2);
   }
+  if (argc > 2 && std::string_view(argv[2]) == "check") return run_without(cli::check_main, {"etcd"}, argc, argv, 2);
   if (argc > 2 && (std::string_view(argv[2]) == "--help" || std::string_view(argv[2]) == "-h")) {
     return cli::server_main(argc - 1, argv + 1, modes_help());
   }
-  std::fprintf(stderr, "etcd: usage: etcd server start [flags]\n");
+  std::fprintf(stderr, "etcd: usage: etcd server start|check [flags]\n");
   return 1;
 }
 

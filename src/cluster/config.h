@@ -229,6 +229,8 @@ base::Status set_up_log(const LogConfig& log);
 // Sets up logging, then runs the checks that need only the configuration, with etcd's order, texts and warnings.
 // kInvalidArgument: the error text of the `failed to verify flags` log line.
 base::Status validate(Config& config);
+// The same checks, but the log stays as it is, and no file is opened.
+base::Status validate_only(Config& config);
 
 // After validate(): fills in the default data_dir, the initial cluster of a renamed member, and the host's address where the
 // member listens on 0.0.0.0.

@@ -273,9 +273,7 @@ Status check_auth_token(const std::string& flag) {
   return error;
 }
 
-}  // namespace
-
-Status set_up_log(const LogConfig& log) {
+Result<base::log::Options> log_options(const LogConfig& log) {
   const std::vector<std::string> outputs = log.outputs.empty() ? LogConfig().outputs : log.outputs;
   const auto is_among_several = [&](std::string_view name) {
     return outputs.size() > 1 && std::count(outputs.begin(), outputs.end(), name) > 0;
@@ -300,10 +298,23 @@ Status set_up_log(const LogConfig& log) {
                 "unknown log format: {}, supported values json, console", log.format),
   });
   if (!status.ok()) return status;
-  return base::log::configure({.level = *level,
-                               .console = log.format == "console",
-                               .outputs = outputs,
-                               .rotation = log.rotation ? std::optional(*rotation) : std::nullopt});
+  return base::log::Options{.level = *level,
+                            .console = log.format == "console",
+                            .outputs = outputs,
+                            .rotation = log.rotation ? std::optional(*rotation) : std::nullopt};
+}
+
+}  // namespace
+
+Status set_up_log(const LogConfig& log) {
+  const Result<base::log::Options> options = log_options(log);
+  return options.ok() ? base::log::configure(*options) : options.status();
+}
+
+Status validate_only(Config& config) {
+  config.existing_cluster = config.initial_cluster_state == "existing";
+  const Status logging = log_options(config.log).status();
+  return logging.ok() ? check_settings(config) : logging;
 }
 
 Status validate(Config& config) {

@@ -83,6 +83,14 @@ Result<Tokens::Keys> Tokens::read_keys(const auth::JwtOptions& options) {
   return keys;
 }
 
+Status Tokens::check_keys(const std::string& flag) {
+  if (!flag.starts_with("jwt,")) return {};
+  const Result<auth::JwtOptions> options = auth::parse_jwt_options(flag);
+  if (!options.ok()) return options.status();
+  const Result<Keys> keys = read_keys(*options);
+  return keys.ok() ? auth::Jwt::make(*options, keys->public_key, keys->private_key).status() : keys.status();
+}
+
 Status Tokens::open() {
   const std::string& flag = parts_.config.auth_token;
   if (flag.empty()) kind_ = Kind::kNone;

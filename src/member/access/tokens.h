@@ -34,6 +34,8 @@ class Tokens {
 
   // Reads the keys. Errors have etcd's texts and fail the start.
   base::Status open();
+  // Whether open() could load the keys that --auth-token names.
+  static base::Status check_keys(const std::string& flag);
   // Called after the store was loaded at startup, as of entry `applied`.
   base::Status on_recover(base::Index applied);
   // Called once this member has caught up after its start. Earlier logins issue no token here: their entries have no time, so

@@ -16,6 +16,7 @@
 #include "cli/suggest.h"
 #include "modes/server/flag_table.h"
 #include "modes/server/flags.h"
+#include "modes/server/spelling.h"
 #include "modes/server/yaml.h"
 
 namespace cli {
@@ -135,6 +136,7 @@ class ConfigReader {
     return {};
   }
 
+  const std::string& spelling() const { return spelling_; }
   bool has_relative_paths() const { return has_relative_paths_; }
 
  private:
@@ -171,6 +173,7 @@ class ConfigReader {
       config_.set_explicitly.emplace(path);
     }
     const FileProblem problem = flag->binding.from_file(config_, value);
+    if (problem.kind != FileProblem::Kind::kNone) spelling_ += spelling_in_file(*flag, value);
     switch (problem.kind) {
       case FileProblem::Kind::kNone: return check_unit(*flag, value);
       case FileProblem::Kind::kMismatch:
@@ -243,7 +246,7 @@ class ConfigReader {
 
   cluster::Config& config_;
   std::vector<Note>& notes_;
-  std::string swallowed_, type_error_, error_;
+  std::string swallowed_, type_error_, error_, spelling_;
   bool plain_error_ = false, has_relative_paths_ = false;
   std::ptrdiff_t url_rank_ = 0;
 };
@@ -298,7 +301,7 @@ Result<std::string> read_config_file(const std::string& path) {
 }
 
 Status read_config_text(std::string_view text, cluster::Config& config, bool& plain, std::vector<Note>& notes,
-                        const std::string& file) {
+                        const std::string& file, std::string* spelling) {
   plain = false;
   if (text.size() > kConfigFileBytesMax) return too_large();
   const std::string default_cluster = config.initial_cluster;
@@ -307,6 +310,7 @@ Status read_config_text(std::string_view text, cluster::Config& config, bool& pl
   if ((*root)->kind == Kind::kMap) {
     ConfigReader reader(config, notes);
     Status status = reader.read(**root, plain);
+    if (spelling != nullptr) *spelling = reader.spelling();
     if (status.ok() && reader.has_relative_paths()) status = resolve_paths(file, config);
     if (!status.ok()) return status;
   } else if ((*root)->kind != Kind::kNull) {

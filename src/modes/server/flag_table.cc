@@ -851,6 +851,9 @@ std::string usage_text() {
   etcd server start [flags]
     Run a member.
 
+  etcd server check [flags]
+    Check the flags, variables, configuration file and certificates of a start, and change nothing.
+
   etcd --version
     Print the version.
 

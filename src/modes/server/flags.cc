@@ -14,6 +14,7 @@
 #include "datadir/location.h"
 #include "io/real_disk.h"
 #include "modes/server/flag_table.h"
+#include "modes/server/spelling.h"
 
 namespace cli {
 namespace {
@@ -163,9 +164,12 @@ class CommandLineReader {
  private:
   void add(std::span<const ServerFlag> flags) {
     for (const ServerFlag& flag : flags) {
-      const auto set = flag.binding.from_word;
-      flags_.add({std::string(flag.name), flag.binding.is_boolean,
-                  [this, set](std::string_view value) { return set(out_.config, value); }});
+      const auto set = [this, &flag](std::string_view value) {
+        Status status = flag.binding.from_word(out_.config, value);
+        if (!status.ok()) out_.spelling += spelling_of_word(flag, value);
+        return status;
+      };
+      flags_.add({std::string(flag.name), flag.binding.is_boolean, set});
     }
   }
 
@@ -215,7 +219,8 @@ class CommandLineReader {
     const base::Result<std::string> text = read_file_(out_.config_file);
     bool plain = false;
     out_.notes.clear();
-    const Status status = text.ok() ? read_config_text(*text, config, plain, out_.notes, out_.config_file) : text.status();
+    const Status status =
+        text.ok() ? read_config_text(*text, config, plain, out_.notes, out_.config_file, &out_.spelling) : text.status();
     const cluster::Config from_line = std::exchange(out_.config, std::move(config));
     if (!status.ok()) return end(plain ? Outcome::kPlain : Outcome::kInvalid, std::string(status.text()));
     // Ignoring this setting would raise the cluster version for good.

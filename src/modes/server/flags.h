@@ -35,6 +35,7 @@ struct CommandLine {
   Outcome outcome = Outcome::kRun;
   std::string error;
   std::string hint;  // a line for stderr below the error: the word that was probably meant; or empty
+  std::string spelling;  // of the value that was refused (spelling.h); or empty
   cluster::Config config = cluster::Config::defaults();
   ProxyFlags proxy;
   std::string config_file;       // the path, if one was used
@@ -53,8 +54,9 @@ CommandLine read_command_line(std::span<const std::string> arguments, std::span<
 
 // Fills `config` from YAML or JSON text; `notes` tell of keys nobody knows. `plain` is set when etcd prints the error to
 // stderr, before there are logs. `file` is where the text came from, which the key `paths-relative-to-file` needs.
+// `spelling`, unless null, gets that of each refused value.
 base::Status read_config_text(std::string_view text, cluster::Config& config, bool& plain, std::vector<Note>& notes,
-                              const std::string& file = "");
+                              const std::string& file = "", std::string* spelling = nullptr);
 
 // Deprecated names (R4.14), and flags given whose part this version does not have: one line each.
 std::vector<Note> warnings(const cluster::Config& config);

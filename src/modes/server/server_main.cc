@@ -27,12 +27,14 @@
 #include "cluster/version.h"
 #include "datadir/location.h"
 #include "io/real_disk.h"
+#include "lifecycle/start/key_files.h"
 #include "modes/server/flag_table.h"
 #include "modes/server/flags.h"
 #include "modes/server/net_threads.h"
 #include "modes/server/owner_advice.h"
 #include "modes/server/proxy_mode.h"
 #include "modes/server/run.h"
+#include "modes/server/spelling.h"
 
 extern char** environ;  // NOLINT: POSIX names it
 
@@ -170,7 +172,63 @@ std::vector<std::string> shown_arguments(int argc, char** argv) {
   return out;
 }
 
+std::vector<std::string> environment_entries() {
+  std::vector<std::string> entries;
+  for (char** entry = environ; *entry != nullptr; ++entry) entries.emplace_back(*entry);
+  return entries;
+}
+
+// A start creates a log file, but its folder only if it rotates the file.
+Status check_log_folders(const cluster::LogConfig& log) {
+  for (const std::string& output : log.outputs) {
+    const std::filesystem::path folder = std::filesystem::path(output).parent_path();
+    std::error_code error;
+    if (log.rotation || !folder.is_absolute() || std::filesystem::is_directory(folder, error)) continue;
+    return Status(base::Code::kInvalidArgument, "--log-outputs: there is no folder " + folder.string());
+  }
+  return {};
+}
+
+Status check_configuration(CommandLine& line) {
+  cluster::Config& config = line.config;
+  if (line.proxy.on && config.advertise_client_urls.empty()) config.advertise_client_urls = config.listen_client_urls;
+  Status status = cluster::validate_only(config);
+  if (status.ok()) status = check_log_folders(config.log);
+  if (!status.ok()) return status;
+  cluster::finish(config);
+  const bool is_new = data_dir_type(config) != "member";
+  if (line.proxy.on && is_new) return {};
+  log_other_data(config);
+  status = cluster::check_start(config);
+  if (status.ok()) status = lifecycle::check_key_files(config);
+  const bool founds = is_new && config.wal_dir.empty() && !config.is_auto() && !cluster::wants_discovery(config);
+  if (status.ok() && founds) status = cluster::initial_members(config).status();
+  if (status.ok()) check_compaction_unit(config);
+  return status;
+}
+
 }  // namespace
+
+int check_main(int argc, char** argv) {
+  base::log::use_brief_format();
+  CommandLine line = read_command_line(std::vector<std::string>(argv + 1, argv + argc), environment_entries());
+  if (line.outcome == Outcome::kHelp || line.outcome == Outcome::kVersion) leave_unless_run(line, usage_text());
+  write_notes(line.notes);
+  write_notes(warnings(line.config));
+  if (line.outcome == Outcome::kRun) {
+    line.error = check_configuration(line).text();
+    // This flag is text, which only check_start() parses. Any other spelling is of a variable that was ignored.
+    const std::string hours = as_hours(line.config.auto_compaction_retention_text);
+    line.spelling = hours.empty() ? "" : "Did you mean auto-compaction-retention=" + hours + "?\n";
+  }
+  base::log::flush();
+  if (!line.error.empty()) {
+    print(stderr, "Error: " + line.error + "\n" + line.hint + line.spelling);
+    return 1;
+  }
+  print(stdout, std::format("The configuration of {} is valid.\n", line.config.name));
+  return 0;
+}
 
 int server_main(int argc, char** argv, const std::string& modes_help, const std::string& command_hint) {
 #ifdef ETCD_FAILPOINTS
@@ -180,10 +238,8 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   std::set_new_handler(out_of_memory);
   std::signal(SIGXFSZ, SIG_IGN);  // A file at its limit is a failed write with a message, not a silent end.
   const std::vector<std::string> arguments(argv + 1, argv + argc);
-  std::vector<std::string> environment;
-  for (char** entry = environ; *entry != nullptr; ++entry) environment.emplace_back(*entry);
 
-  CommandLine line = read_command_line(arguments, environment);
+  CommandLine line = read_command_line(arguments, environment_entries());
   if (!command_hint.empty()) line.hint = command_hint;
   // A pipe without a reader only fails the write, except for output such as --help.
   if (line.outcome == Outcome::kRun) std::signal(SIGPIPE, SIG_IGN);
