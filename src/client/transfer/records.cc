@@ -133,10 +133,14 @@ Result<mvccpb::KeyValue> parse_encoded(const Record& record) {
 
 }  // namespace
 
-void append_record(std::string& out, const mvccpb::KeyValue& pair) {
-  base::JsonWriter json(base::kTerminalJson, std::move(out));
+void begin_record(base::JsonWriter& json, const mvccpb::KeyValue& pair) {
   json.begin_object().bytes_field("key", pair.key()).bytes_field("value", pair.value());
   if (pair.lease() != 0) json.field("lease", base::hex(static_cast<uint64_t>(pair.lease())));
+}
+
+void append_record(std::string& out, const mvccpb::KeyValue& pair) {
+  base::JsonWriter json(base::kTerminalJson, std::move(out));
+  begin_record(json, pair);
   out = json.end_object().take() + "\n";
 }
 

@@ -8,11 +8,14 @@
 #include <string>
 #include <string_view>
 
+#include "base/json/writer.h"
 #include "base/status.h"
 #include "rpc.pb.h"
 
 namespace client {
 
+// Leaves the object open.
+void begin_record(base::JsonWriter& json, const mvccpb::KeyValue& pair);
 // Appends the record and a newline.
 void append_record(std::string& out, const mvccpb::KeyValue& pair);
 

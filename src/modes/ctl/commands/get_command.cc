@@ -45,6 +45,7 @@ Exit print_range(Setup& setup, const GetOptions& options, const RangeResponse& r
     }
     setup.printer->set_values_only();
   }
+  if (options.keys_only) setup.printer->set_keys_only();
   return setup.printer->range(response);
 }
 

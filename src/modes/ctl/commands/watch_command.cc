@@ -98,7 +98,8 @@ class Session {
     }
     const etcdserverpb::WatchResponse& response = update->response;
     if (response.canceled()) terminal_.err << "watch was canceled (" << update->error << ")\n" << std::flush;
-    if (client::is_progress(response)) terminal_.out << "progress notify: " << response.header().revision() << "\n";
+    std::ostream& notices = printer_.format() == Format::kJsonLines ? terminal_.err : terminal_.out;
+    if (client::is_progress(response)) notices << "progress notify: " << response.header().revision() << "\n";
     Exit printed = printer_.watch(response);
     terminal_.out << std::flush;
     if (printed.code != kExitOk) {

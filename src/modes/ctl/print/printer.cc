@@ -33,6 +33,7 @@ std::unique_ptr<Printer> make_printer(std::string_view format, bool hex, Termina
   if (format == "simple") return make_simple_printer(hex, terminal);
   if (format == "fields") return make_fields_printer(hex, terminal);
   if (format == "json") return make_json_printer(hex, terminal);
+  if (format == "jsonl") return make_json_lines_printer(hex, terminal);
   if (format == "protobuf") return make_protobuf_printer(hex, terminal);
   if (format == "table") return make_table_printer(hex, terminal);
   return nullptr;

@@ -49,7 +49,7 @@ struct AuthChange {
   const google::protobuf::Message& response;  // the whole
 };
 
-enum class Format { kSimple, kFields, kJson, kProtobuf, kTable };
+enum class Format { kSimple, kFields, kJson, kJsonLines, kProtobuf, kTable };
 
 // A method that a format does not have fails with `table not supported as output format`, exit code 4.
 class Printer {
@@ -62,6 +62,8 @@ class Printer {
   Exit unsupported() const;
   // Simple only: values without their keys.
   virtual void set_values_only() {}
+  // JSON lines only: records without a value, which `import` refuses instead of emptying the keys.
+  virtual void set_keys_only() {}
 
   virtual Exit range(const etcdserverpb::RangeResponse&) { return unsupported(); }
   virtual Exit put(const etcdserverpb::PutResponse&) { return unsupported(); }
@@ -104,12 +106,13 @@ class Printer {
   Terminal& terminal_;
 };
 
-// Null if there is no such format: "simple", "fields", "json", "protobuf", "table".
+// Null if there is no such format: "simple", "fields", "json", "jsonl", "protobuf", "table".
 std::unique_ptr<Printer> make_printer(std::string_view format, bool hex, Terminal& terminal);
 
 std::unique_ptr<Printer> make_simple_printer(bool hex, Terminal& terminal);
 std::unique_ptr<Printer> make_fields_printer(bool hex, Terminal& terminal);
 std::unique_ptr<Printer> make_json_printer(bool hex, Terminal& terminal);
+std::unique_ptr<Printer> make_json_lines_printer(bool hex, Terminal& terminal);
 std::unique_ptr<Printer> make_protobuf_printer(bool hex, Terminal& terminal);
 std::unique_ptr<Printer> make_table_printer(bool hex, Terminal& terminal);
 
