@@ -49,6 +49,8 @@ class RevertObserver {
   // The key is about to get its old value. Null: the key is absent.
   virtual void on_planned(std::string_view /*key*/, const std::string* /*now*/, const std::string* /*old*/) {}
   virtual void on_skipped(std::string_view /*key*/, SkipReason /*reason*/) {}
+  // A restore has applied a transaction. They may complete out of order.
+  virtual void on_written(int64_t /*revision*/) {}
   // An error from these two stops the work. The first may be called for each key.
   virtual base::Status on_progress() { return {}; }
   virtual base::Status before_transaction() { return on_progress(); }

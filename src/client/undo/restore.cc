@@ -50,8 +50,10 @@ asio::awaitable<Status> merge_spans(SpanMerger& states, const RestoreRequest& re
 asio::awaitable<Status> restore(ClusterApi& cluster, History& history, RestoreRequest request, RevertObserver& observer) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   LiveHistory live(cluster);
-  SpanMerger states(SpanReader(history, request.keys, request.revision), SpanReader(live, request.keys, 0));
-  GuardedWriter writer(executor, cluster, request.write, observer);
+  SpanMerger states(SpanReader(history, request.keys, request.revision),
+                    SpanReader(live, request.keys, request.present_revision));
+  GuardedWriter writer(executor, cluster, request.write, observer,
+                       [&observer](const GuardedWriter::Batch&, int64_t revision) { observer.on_written(revision); });
   const Status merged = co_await merge_spans(states, request, writer, observer);
   const Status drained = co_await writer.drain();
   co_return merged.ok() ? drained : merged;

@@ -32,6 +32,7 @@ struct RestoreRequest {
   KeySpan keys;
   bool includes_leased = false;  // and writes them without a lease; otherwise keys that had or have one are skipped
   WriteOptions write;
+  int64_t present_revision = 0;  // keys that are written after it are skipped; 0: after they are read
 };
 
 // Gives all keys of the span their values at the revision, and deletes those that were created since. Skips a key that is

@@ -12,6 +12,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/text/quote.h"
+#include "base/text/shell_word.h"
 #include "base/text/trimmed.h"
 #include "cli/flag_variables.h"
 #include "cli/full_names.h"
@@ -146,7 +147,7 @@ void set_user(const std::string& name, const std::string& password, std::string_
 void add_global_flags(FlagSet& flags, GlobalFlags& values) {
   flags.add("endpoints", &values.endpoints, "comma-separated client URLs of the members");
   flags.add("debug", &values.debug, "print the environment variables read and log failed requests");
-  flags.add("write-out", &values.write_out, "print as simple, table, json, fields or protobuf", 'w').values = {
+  flags.add("write-out", &values.write_out, "print as simple, table, json, jsonl, fields or protobuf", 'w').values = {
       "fields", "json", "protobuf", "simple", "table"};
   flags.add("hex", &values.hex, "print keys, values and ids in hexadecimal");
   flags.add("dial-timeout", &values.dial_timeout, "timeout for connecting");
@@ -175,6 +176,23 @@ bool is_for_reading(const Command& command, int descriptor) {
   const char* const variable = std::getenv("ETCDCTL_WRITE_OUT");
   const bool has_format = inherited_flags(command).at("write-out")->changed || (variable != nullptr && *variable != 0);
   return !has_format && cli::prints_for_reading(descriptor);
+}
+
+std::string connection_flags(const Command& command) {
+  const GlobalFlags& values = global_flags(command);
+  const cli::FlagSets sets = command.inherited_flags();
+  const auto given = [&sets](const char* name) { return cli::find_flag(sets, name)->changed; };
+  std::string endpoints, text;
+  for (const std::string& endpoint : values.endpoints) endpoints += (endpoints.empty() ? "" : ",") + endpoint;
+  if (given("endpoints")) text += " --endpoints=" + base::shell_word(endpoints);
+  for (const char* name : {"discovery-srv", "discovery-srv-name", "insecure-discovery", "insecure-transport",
+                           "insecure-skip-tls-verify", "cacert", "cert", "key"}) {
+    if (given(name)) text += std::string(" --") + name + "=" + base::shell_word(cli::find_flag(sets, name)->text());
+  }
+  if (given("user")) {
+    text += " --user=" + base::shell_word(given("password") ? values.user : values.user.substr(0, values.user.find(':')));
+  }
+  return text;
 }
 
 Exit prepare(const Invocation& invocation, Setup& setup) {

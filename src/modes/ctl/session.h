@@ -53,6 +53,10 @@ GlobalFlags& global_flags(const Command& command);
 // Whether that stream gets output for reading (cli/invocation.h). An explicit format prevents it.
 bool is_for_reading(const Command& command, int descriptor);
 
+// The flags of this command line that select the cluster and the user, without secrets. The same revision number in another
+// cluster is another change. REQUIRES: the environment has not been read yet.
+std::string connection_flags(const Command& command);
+
 // What the flags of one run mean.
 struct Setup {
   client::ClientConfig config;

@@ -3,7 +3,6 @@
 #include <ostream>
 
 #include "base/text/plural.h"
-#include "base/text/shell_word.h"
 #include "cli/invocation.h"
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/requests.h"
@@ -18,25 +17,6 @@ struct DelCommandOptions {
   DelOptions del;
   bool dry_run = false;
 };
-
-// The flags of this command line that select the cluster and the user, without secrets. The same revision number in another
-// cluster is another change. REQUIRES: the environment has not been read yet.
-std::string connection_flags(const Command& command) {
-  const GlobalFlags& values = global_flags(command);
-  const cli::FlagSets sets = command.inherited_flags();
-  const auto given = [&sets](const char* name) { return cli::find_flag(sets, name)->changed; };
-  std::string endpoints, text;
-  for (const std::string& endpoint : values.endpoints) endpoints += (endpoints.empty() ? "" : ",") + endpoint;
-  if (given("endpoints")) text += " --endpoints=" + base::shell_word(endpoints);
-  for (const char* name : {"discovery-srv", "discovery-srv-name", "insecure-discovery", "insecure-transport",
-                           "insecure-skip-tls-verify", "cacert", "cert", "key"}) {
-    if (given(name)) text += std::string(" --") + name + "=" + base::shell_word(cli::find_flag(sets, name)->text());
-  }
-  if (given("user")) {
-    text += " --user=" + base::shell_word(given("password") ? values.user : values.user.substr(0, values.user.find(':')));
-  }
-  return text;
-}
 
 // Answers as the delete would, by reading its range.
 Exit preview_delete(const Invocation& invocation, const etcdserverpb::DeleteRangeRequest& request, Setup& setup,

@@ -18,6 +18,7 @@
 #include "modes/ctl/own_commands.h"
 #include "modes/ctl/print/changes.h"
 #include "modes/ctl/print/readable.h"
+#include "modes/ctl/transfer/prune.h"
 #include "modes/ctl/transfer/snapshot_pairs.h"
 #include "net/run_until.h"
 #include "rpc/client/client_response.h"
@@ -40,6 +41,9 @@ the keys of a snapshot file from `etcdctl snapshot save`. --prefix selects some 
 Keys that already have the same value are skipped if the user may read them, so an interrupted import can be run again.
 Keys that had a lease are left out, because they would never expire; --leased puts them without their lease.
 
+With --prune it also deletes the keys below --prefix that the file lacks, so that the prefix equals the file. It reads the whole
+file first. It leaves alone keys with a lease, unless --leased is given, and keys that a client writes meanwhile.
+
 etcd's own JSON has keys and values in base64:
   etcdctl get --prefix app/ -w json | jq -c '.kvs[]' | etcdctl import --encoding=base64)";
 
@@ -49,7 +53,7 @@ constexpr size_t kImportBatchBytesMax = 1 << 20;
 constexpr uint64_t kKeysPerProgressUpdate = 1000;  // between updates of the progress line
 
 struct ImportOptions {
-  bool dry_run = false, leased = false;
+  bool dry_run = false, leased = false, prune = false;
   uint64_t txn_ops_max = 128;
   std::string prefix, encoding;
 };
@@ -98,6 +102,21 @@ WriteFence choose_fence(const WriteFence& earlier, const ImportBatch& pairs) {
   return earlier.is_set() || existing == pairs.end() ? earlier : WriteFence(*existing);
 }
 
+// Ends at the first line that is no record, or at the first error of `visit`.
+Status read_records(std::istream& in, client::RecordEncoding encoding, const VisitPair& visit) {
+  client::LineSource lines(in);
+  for (uint64_t number = 1;; ++number) {
+    std::string_view line;
+    const Result<bool> has_line = lines.next(line);
+    if (!has_line.ok()) return client::error_at_line(number, has_line.status());
+    if (!*has_line) return Status();
+    if (client::is_blank_line(line)) continue;
+    Result<mvccpb::KeyValue> pair = client::parse_record(line, encoding);
+    if (!pair.ok()) return client::error_at_line(number, pair.status());
+    if (Status status = visit(std::move(*pair)); !status.ok()) return status;
+  }
+}
+
 class Import {
  public:
   Import(Connection& connection, const Setup& setup, const ImportOptions& options, Terminal& terminal)
@@ -109,36 +128,17 @@ class Import {
         is_json_(setup.printer->format() == Format::kJson),
         ops_max_(std::max<uint64_t>(1, options.txn_ops_max)) {}
 
-  Status run(std::istream& in, client::RecordEncoding encoding) {
-    client::LineSource lines(in);
-    ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
-    for (uint64_t number = 1;; ++number) {
-      if (number % kKeysPerProgressUpdate == 0) progress.count(number, "keys");
-      const auto fail_at_line = [&](const Status& status) {
-        if (Status put = finish(); !put.ok()) return put;  // the lines before it are imported
-        return with_progress(client::error_at_line(number, status));
-      };
-      std::string_view line;
-      const Result<bool> has_line = lines.next(line);
-      if (!has_line.ok()) return fail_at_line(has_line.status());
-      if (!*has_line) break;
-      if (client::is_blank_line(line)) continue;
-      Result<mvccpb::KeyValue> pair = client::parse_record(line, encoding);
-      if (!pair.ok()) return fail_at_line(pair.status());
-      if (Status status = add(std::move(*pair)); !status.ok()) return status;
-    }
-    return finish();
-  }
-
-  Status run_snapshot(const std::string& path) {
-    keys_are_distinct_ = true;
+  Status run(const std::function<Status(const VisitPair&)>& read_file, bool keys_are_distinct) {
+    keys_are_distinct_ = keys_are_distinct;
     ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
     uint64_t number = 0;
-    const Status read = read_snapshot(path, options_.prefix, [&](mvccpb::KeyValue pair) {
+    Status added;
+    const Status read = read_file([&](mvccpb::KeyValue pair) {
       if (++number % kKeysPerProgressUpdate == 0) progress.count(number, "keys");
-      return add(std::move(pair));
+      return added = add(std::move(pair));
     });
-    const Status put = finish();  // the keys before an error are imported
+    if (!added.ok()) return added;
+    const Status put = finish();  // the keys before an error in the file are imported
     return !put.ok() || read.ok() ? put : with_progress(read);
   }
 
@@ -364,20 +364,33 @@ Exit run_import(const Invocation& invocation, const ImportOptions& options) {
   if (invocation.arguments.size() > 1) return fail(kExitBadArguments, "import takes one file");
   const std::optional<client::RecordEncoding> encoding = client::parse_record_encoding(options.encoding);
   if (!encoding) return fail(kExitBadArguments, "--encoding must be text or base64");
+  if (options.prune && !invocation.command.flags().changed("prefix")) {
+    return fail(kExitBadArguments, "--prune needs --prefix; --prefix '' takes all keys");
+  }
   const std::string path = invocation.arguments.empty() ? "-" : invocation.arguments[0];
   std::ifstream file;
   if (path != "-") {
     file.open(path, std::ios::binary);
     if (!file) return fail(kExitIo, "cannot open " + base::flags::quote(path));
   }
+  std::istream& lines = path == "-" ? invocation.terminal.in : file;
+  const bool reads_snapshot = path != "-" && is_snapshot(path);
+  const std::string cut_off = "cannot read all of " + base::flags::quote(path);  // Its last line was cut off.
+  const auto read_file = [&](const VisitPair& visit) {
+    const Status read = reads_snapshot ? read_snapshot(path, options.prefix, visit) : read_records(lines, *encoding, visit);
+    return lines.bad() ? Status(base::Code::kDataLoss, cut_off) : read;
+  };
+  if (options.prune) {
+    const client::WriteOptions write{options.dry_run, std::max<uint64_t>(1, options.txn_ops_max)};
+    return import_and_prune(invocation, {options.prefix, options.leased, write}, read_file);
+  }
   Setup setup;
   Connection connection;
   Exit exit = open_session(invocation, setup, connection, {Format::kSimple, Format::kJson});
   if (exit.code != kExitOk) return exit;
   Import import(connection, setup, options, invocation.terminal);
-  std::istream& lines = path == "-" ? invocation.terminal.in : file;
-  const Status status = path != "-" && is_snapshot(path) ? import.run_snapshot(path) : import.run(lines, *encoding);
-  if (lines.bad()) return fail(kExitIo, "cannot read all of " + base::flags::quote(path));  // Its last line was cut off.
+  const Status status = import.run(read_file, /*keys_are_distinct=*/reads_snapshot);
+  if (lines.bad()) return fail(kExitIo, cut_off);
   if (!status.ok()) return failed(status);
   import.report();
   return exit;
@@ -393,6 +406,7 @@ std::unique_ptr<Command> make_import_command() {
   flags.add("encoding", &options.encoding, "encoding of the key and value fields: text, or base64 for etcd's own JSON");
   flags.add("leased", &options.leased, "also put keys that had a lease, without the lease");
   flags.add("prefix", &options.prefix, "import only keys with this prefix");
+  flags.add("prune", &options.prune, "also delete the keys with --prefix that the file lacks");
   flags.add("max-txn-ops", &options.txn_ops_max, "maximum number of keys in one transaction");
   command->details = kImportDetails;
   return command;
