@@ -11,6 +11,7 @@
 #include "member/decide_again.h"
 #include "member/errors.h"
 #include "member/metrics.h"
+#include "member/observe/traffic.h"
 #include "member/watch/leader_guard.h"
 #include "mvcc/request.h"
 #include "rpc/trace/tracer.h"
@@ -56,6 +57,10 @@ Status admit_method(std::string_view kind, const Components& parts, const rpc::C
   const Status& failure = parts.health.failure();
   if (failure.ok() || is_diagnostic(method.path)) return admit(kind, parts, context, method.on_learner);
   return parts.alarms.any(member::AlarmType::kCorrupt) ? member::errors::corrupt() : failure;
+}
+
+void count_for_client(const Components& parts, const rpc::CallContext& context, const std::string& user) {
+  if (parts.environment.traffic != nullptr) parts.environment.traffic->clients().count(context, user);
 }
 
 // --- unary calls ------------------------------------------------------------------------------------------------------------
@@ -125,6 +130,7 @@ class UnconfirmedCall final : public rpc::detail::UnaryState {
 
 // Called once for each attempt, as soon as its user is known.
 void attach_user(const Attempt& attempt, rpc::UnaryCall& call, const std::string& user) {
+  count_for_client(attempt.parts, call.context(), user);
   if (attempt.is_final) return attach_audit(attempt.audit, call, user);
   call = rpc::UnaryCall(rpc::detail::UnaryHold(new UnconfirmedCall(attempt, std::move(call), user)));
 }
@@ -298,6 +304,7 @@ asio::awaitable<Status> serve_stream(const Components& parts, std::shared_ptr<co
     if (admitted.ok()) admitted = co_await admit_stream(parts, *method, stream, caller);
   }
   if (user != nullptr) *user = caller.who.user;
+  count_for_client(parts, stream->context(), caller.who.user);
   if (!admitted.ok()) co_return admitted;
   if (!is_diagnostic(method->path)) parts.health.end_on_failure(stream);
   if (member::needs_leader(stream->context())) parts.leader_guard.add(stream);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "api/client_calls.h"
 #include "api/long_read.h"
 #include "api/proto_call.h"
 #include "api/range_source.h"
@@ -15,6 +16,7 @@
 #include "base/text/prefix.h"
 #include "base/text/utf8.h"
 #include "browse.pb.h"
+#include "member/leases.h"
 #include "member/observe/state_report.h"
 #include "member/observe/traffic.h"
 #include "member/quota/quota_report.h"
@@ -385,6 +387,10 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
       part.set_history_bytes(usage.history_bytes);
     }
     add_quotas(response);
+    if (prefix_.empty()) {
+      response.set_leases(parts_.leases.lessor().size());
+      response.set_lease_bytes(response.leases() * lease::kStoredBytesPerLease);
+    }
     call_.finish(response.SerializeAsString());
   }
 
@@ -438,6 +444,7 @@ void answer_members(const Components& parts, member::Caller caller, rpc::UnaryCa
         state.clear_settings();
         state.clear_full_quotas();
         state.clear_open_ports();
+        state.clear_heaviest_clients();
         state.clear_client_certificates();
       }
     }
@@ -493,6 +500,8 @@ void add_browse_service(Service<Components> service) {
   service.unary("/browsepb.Browse/Members", Needs::kLogin, answer_members, OnLearner::kServed);
   service.unary("/browsepb.Browse/Usage", Needs::kPermission, serve_read<UsageRequest, answer_usage>, OnLearner::kServed);
   service.unary("/browsepb.Browse/Traffic", Needs::kRoot, answer_traffic, OnLearner::kServed);
+  service.unary("/browsepb.Browse/Clients", Needs::kRoot, answer_clients, OnLearner::kServed);
+  service.unary("/browsepb.Browse/Leases", Needs::kRoot, answer_lease_details, OnLearner::kServed);
 }
 
 }  // namespace api

@@ -15,6 +15,7 @@
 #include "member/errors.h"
 #include "member/leases.h"
 #include "member/metrics.h"
+#include "member/observe/traffic.h"
 #include "net/wake.h"
 
 namespace api {
@@ -32,16 +33,30 @@ constexpr size_t kUnreservedListBytesMax = 64 << 10;
 
 constexpr auth::KeyRange kAllKeys{{"\0", 1}, {"\0", 1}};
 
+// Records the client in the lease, for `etcd ctl lease list`.
+void note_lease_use(const Components& parts, const rpc::CallContext& context, const std::string& user, LeaseId id,
+                    bool is_renewal) {
+  member::Traffic* const traffic = parts.environment.traffic;
+  if (traffic == nullptr) return;
+  if (is_renewal) traffic->count_renewal(context, user);
+  parts.leases.note_use(id, {traffic->clients().holder_of(context, user), parts.environment.loop.clock().now(), is_renewal});
+}
+
 class LeaseWaiter final : public CallWaiter {
  public:
-  LeaseWaiter(const Components& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
+  // `granted`: the lease that the call of `user` grants, if it does.
+  LeaseWaiter(const Components& parts, rpc::UnaryCall call, LeaseId granted = LeaseId(), std::string user = {})
+      : CallWaiter(std::move(call)), parts_(parts), granted_(granted), user_(std::move(user)) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
+    if (granted_ != LeaseId()) note_lease_use(parts_, call_.context(), user_, granted_, /*is_renewal=*/false);
     call_.finish(with_header(parts_.consensus.header(outcome.revision), outcome.fields));
   }
 
  private:
   const Components& parts_;
+  const LeaseId granted_;
+  const std::string user_;
 };
 
 void grant(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
@@ -53,8 +68,10 @@ void grant(const Components& parts, member::Caller caller, rpc::UnaryCall call) 
     etcdserverpb::LeaseGrantRequest chosen;
     chosen.set_id(parts.consensus.new_lease_id().value());
     body += chosen.SerializeAsString();
+    request.set_id(chosen.id());
   }
-  propose_for(parts.consensus, caller, wire::Op::kLeaseGrant, body, std::make_unique<LeaseWaiter>(parts, std::move(call)));
+  propose_for(parts.consensus, caller, wire::Op::kLeaseGrant, body,
+              std::make_unique<LeaseWaiter>(parts, std::move(call), LeaseId(request.id()), caller.who.user));
 }
 
 void revoke(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
@@ -339,6 +356,7 @@ asio::awaitable<Status> start_renewals(const Components& parts, member::Caller& 
       guard.renewed(id);
       user = caller.who.user;
     }
+    note_lease_use(parts, stream.context(), caller.who.user, id, /*is_renewal=*/true);
     pipeline.renew(parts, id, std::move(user));
   }
 }

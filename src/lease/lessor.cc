@@ -318,6 +318,23 @@ std::vector<Info> Lessor::unsorted(Instant now) const {
   return all;
 }
 
+std::vector<Details> Lessor::details(Instant now, size_t key_bytes_max) const {
+  std::vector<Details> all;
+  all.reserve(leases_.size());
+  for (const auto& [id, lease] : leases_) {
+    all.push_back({{id, lease->ttl_s, remaining(*lease, to_lease_time(now))},
+                   lease->keys.size(),
+                   lease->keys.empty() ? std::string() : lease->keys.begin()->substr(0, key_bytes_max),
+                   lease->last_use.holder == nullptr ? Holder() : *lease->last_use.holder, lease->last_use.at,
+                   lease->last_use.is_renewal});
+  }
+  return all;
+}
+
+void Lessor::note_use(LeaseId id, LastUse use) {
+  if (const auto found = leases_.find(id); found != leases_.end()) found->second->last_use = std::move(use);
+}
+
 Duration Lessor::remaining(const Lease& lease, Instant now) const { return primary_ ? lease.expiry - now : Duration::max(); }
 
 std::vector<Info> Lessor::list(Instant now) const {

@@ -1,7 +1,7 @@
 // Leases: who holds what until when. Told the time, never asks for it; told which keys hang on a lease, never looks at keys.
 // Only the primary (the member that leads) lets leases expire, and never early: deadlines are in a heap and are only known
 // here. Rows: bucket `lease`, key u64be id, value leasepb.Lease, in the batch of the entry that caused them. Owner: core loop.
-// Source: wire-and-disk 5.6, 6.4; etcd server/lease. A lease costs about 150 bytes, a key on it 40 and its own length.
+// Source: wire-and-disk 5.6, 6.4; etcd server/lease. A lease costs about 180 bytes, a key on it 40 and its own length.
 #pragma once
 
 #include <absl/container/btree_set.h>
@@ -31,6 +31,7 @@ using base::LeaseId;
 inline constexpr int64_t kTtlSecondsMax = 9'000'000'000;
 inline constexpr Duration kExpiredRetry = std::chrono::seconds(3);  // a revoke proposed and not seen applied is proposed again
 inline constexpr size_t kRevokesPerSecond = 1000;                   // what promote() spreads a pile-up over
+inline constexpr uint64_t kStoredBytesPerLease = 9 + 14 + 8 + 4 + 2;  // its row's key and value, and the engine's overhead
 
 struct Options {
   int64_t ttl_seconds_min = 2;       // ceil(1.5 x election timeout)
@@ -43,6 +44,23 @@ struct Info {
   LeaseId id;
   int64_t granted_ttl_s = 0;
   Duration remaining{0};  // rounded by the caller; negative: over, waiting for its revoke
+};
+// A client that grants or renews leases through this member. It decides nothing, and is not stored.
+struct Holder {
+  std::string address, user;
+};
+struct LastUse {
+  std::shared_ptr<const Holder> holder;  // null: no client of this member has used the lease
+  Instant at{};
+  bool is_renewal = false;  // otherwise the grant
+};
+struct Details {
+  Info info;
+  size_t keys = 0;
+  std::string first_key;
+  Holder holder;  // a copy, because the references to a holder count its leases; without an address if there is none
+  Instant used_at{};
+  bool is_renewed = false;
 };
 struct Checkpoint {
   LeaseId id;
@@ -111,10 +129,13 @@ class Lessor {
   Instant next_deadline() const;
   Instant next_checkpoint() const;
 
+  void note_use(LeaseId id, LastUse use);  // no effect on an unknown lease
+
   // --- questions ---
   base::Result<Info> find(LeaseId id, Instant now) const;
   std::vector<Info> list(Instant now) const;  // by what remains, then by id
   std::vector<Info> unsorted(Instant now) const;
+  std::vector<Details> details(Instant now, size_t key_bytes_max) const;  // in no order
   size_t size() const { return leases_.size(); }
   uint64_t id_checksum() const { return id_checksum_; }  // depends only on the set of lease ids
   int64_t ttl_seconds_min() const { return options_.ttl_seconds_min; }
@@ -128,6 +149,7 @@ class Lessor {
     Instant expiry = Instant::min();  // of the primary only
     Instant checkpoint_at = Instant::max();
     absl::btree_set<std::string> keys;
+    LastUse last_use;
   };
   using LeaseMap = absl::flat_hash_map<LeaseId, std::unique_ptr<Lease>>;
   // Heaps may hold more than one mark for a lease; only the one that agrees with the lease counts.

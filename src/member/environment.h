@@ -38,7 +38,7 @@ struct Environment {
   peer::Transport* peers = nullptr;             // Raft messages to other members; null: there are none
   std::string secret;                           // random bytes of this process, for salts; empty: made from `seed`
   std::span<base::Worker* const> side_workers;  // passwords and signatures; empty: `helper` does it
-  const Traffic* traffic = nullptr;             // statistics of client requests; null: none are kept
+  Traffic* traffic = nullptr;                   // statistics of client requests; null: none are kept
   net::TlsPolicy* client_tls = nullptr;         // for reports; null: that side has no TLS
   net::TlsPolicy* peer_tls = nullptr;
   base::Worker* commit_worker = nullptr;  // null: `helper` does its work

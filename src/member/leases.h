@@ -134,6 +134,7 @@ class Leases final : public mvcc::LeaseRegistry {
   using OnExpiry = std::function<void(base::LeaseId id, const std::vector<std::string>& keys, int64_t revision)>;
   void set_on_expiry(OnExpiry on_expiry) { on_expiry_ = std::move(on_expiry); }
 
+  void note_use(base::LeaseId id, lease::LastUse use) { lessor_.note_use(id, std::move(use)); }
   const lease::Lessor& lessor() const { return lessor_; }
 
  private:

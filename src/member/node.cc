@@ -48,7 +48,6 @@ using storage::Bucket;
 
 // The row's key, LevelDB's sequence number and lengths, and its share of filter and index.
 constexpr uint64_t kEngineBytesPerRow = 18 + 8 + 4 + 2;
-constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with the row's value
 constexpr uint64_t kSmallBucketsBytes = 4096;          // members, versions, the applied index: used even by an empty store
 constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // above this, reading leases on a second thread is faster
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
@@ -429,7 +428,7 @@ uint64_t Node::db_size_bytes() const { return engine_->size_bytes() + backend_.p
 // Estimates the size after a defragmentation from the index. The rest is garbage that LevelDB has not dropped yet.
 uint64_t Node::db_size_in_use_bytes() const {
   return std::min(db_size_bytes(), kSmallBucketsBytes + store_->row_bytes() + store_->versions() * kEngineBytesPerRow +
-                                       leases_->lessor().size() * kEngineBytesPerLease);
+                                       leases_->lessor().size() * lease::kStoredBytesPerLease);
 }
 
 // --- shutdown ---------------------------------------------------------------------------------------------------------------

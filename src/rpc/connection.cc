@@ -98,6 +98,19 @@ net::SeenCertificates::Use record_certificate(NetLoop& loop, const ServerOptions
 
 }  // namespace
 
+void observe_connection(NetLoop& loop, std::shared_ptr<ServerCore> core, std::shared_ptr<const MemoryAccount> account,
+                        const net::Stream& stream) {
+  if (!core->connection_observer) return;
+  loop.on_home([core = std::move(core), account = std::move(account), peer = std::string(stream.peer()),
+                name = std::string(stream.tls_common_name())] {
+    CallContext context;
+    context.peer = peer;
+    context.tls_common_name = name;
+    context.connection = account.get();
+    core->connection_observer(context);
+  });
+}
+
 asio::awaitable<void> serve_connection(std::shared_ptr<NetLoop> loop, std::shared_ptr<ServerCore> core,
                                        std::shared_ptr<const ServerOptions> options, std::unique_ptr<net::Stream> stream) {
   std::string first;

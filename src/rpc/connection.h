@@ -41,6 +41,7 @@ struct ServerCore {
   Server::CallObserver observer;                     // home only
   Server::MessageObserver message_observer;          // home only
   Server::FinishObserver finish_observer;            // home only
+  Server::ConnectionObserver connection_observer;    // home only
   std::shared_ptr<MemoryBudget> budget;
   std::atomic<bool> stopping{false};
 };
@@ -79,6 +80,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   bool dirty = false;  // in the loop's list
 };
+
+// Reports a new connection to the server's observer, if it has one.
+void observe_connection(NetLoop& loop, std::shared_ptr<ServerCore> core, std::shared_ptr<const MemoryAccount> account,
+                        const net::Stream& stream);
 
 // Serves one accepted connection until it ends: TLS handshake, first bytes, then the right protocol. `tls` may be null.
 asio::awaitable<void> serve_connection(std::shared_ptr<NetLoop> loop, std::shared_ptr<ServerCore> core,

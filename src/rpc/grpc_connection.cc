@@ -59,6 +59,7 @@ GrpcConnection::~GrpcConnection() {
 asio::awaitable<void> GrpcConnection::run(std::string first) {
   const auto self = shared_from_this();
   loop_->add(this);
+  observe_connection(*loop_, core_, peer_->account, *stream_);
   loop_->timers().arm(timer_, loop_->clock().now() + kFirstSettingsTimeout);
   if (core_->stopping.load(std::memory_order_relaxed)) drain();
   bool reading = feed(first);

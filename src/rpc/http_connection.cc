@@ -79,6 +79,7 @@ void HttpConnection::drain() {
 asio::awaitable<void> HttpConnection::run(std::string first) {
   const auto self = shared_from_this();
   loop_->add(this);
+  observe_connection(*loop_, core_, account_, *stream_);
   inflow_.emplace(loop_->inflows(), *account_, *this, options_->http_body_bytes_max);
   send_monitor_.emplace(loop_->timers(), *stream_, *account_);
   input_ = std::move(first);

@@ -194,6 +194,11 @@ void Server::set_message_observer(MessageObserver observer) {
   impl_->core->message_observer = std::move(observer);
 }
 
+void Server::set_connection_observer(ConnectionObserver observer) {
+  VERIFY(impl_->listeners.empty());
+  impl_->core->connection_observer = std::move(observer);
+}
+
 void Server::set_finish_observer(FinishObserver observer) {
   VERIFY(impl_->listeners.empty());
   impl_->core->finish_observer = std::move(observer);

@@ -276,6 +276,9 @@ class Server {
   // Called on the home loop for each unary call that its handler has answered.
   using FinishObserver = std::function<void(const FinishedUnary& call)>;
   void set_finish_observer(FinishObserver observer);
+  // Called on the home loop for each new connection, possibly after its first call. The context has no path or metadata.
+  using ConnectionObserver = std::function<void(const CallContext& context)>;
+  void set_connection_observer(ConnectionObserver observer);
 
  private:
   class Impl;

@@ -29,6 +29,9 @@ void CallObserver::observe(rpc::Server& server, web::RecentRequests& recent) {
     (received ? metrics_.client_received_bytes : metrics_.client_sent_bytes).add(bytes);
     if (const member::GrpcMethodMetrics* method = metrics_of(path)) (received ? method->received : method->sent)->add();
   });
+  server.set_connection_observer([this](const rpc::CallContext& context) {
+    if (!is_stopped_) traffic_.clients().add(context);
+  });
   // At debug level every call is logged.
   const bool logs_all = base::log::enabled(base::log::Level::kDebug);
   const base::Duration log_threshold = logs_all ? base::Duration(-1) : config_.warning_unary_request_duration;

@@ -3,10 +3,12 @@
 #include <absl/strings/str_join.h>
 
 #include <algorithm>
+#include <format>
 #include <map>
 #include <set>
 
 #include "base/text/plural.h"
+#include "base/text/quote.h"
 #include "cluster/leftover_settings.h"
 #include "member/operations/quorum_check.h"
 
@@ -144,13 +146,14 @@ void check_settings(const std::vector<MemberState>& members, std::vector<Observa
 
 // One note for all members, because they usually share their settings.
 void check_ports(const std::vector<MemberState>& members, bool for_peers, std::vector<Observation>& out) {
-  std::vector<std::string> anonymous, unrestricted, plain;
+  std::vector<std::string> anonymous, unrestricted, plain, shared;
   for (const MemberState& state : members) {
     for (const browsepb::OpenPort& port : state.open_ports()) {
       if (port.for_peers() != for_peers) continue;
       const std::string place = display_name(state.member()) + " at " + port.url();
       if (!port.authenticates()) anonymous.push_back(place);
       if (port.authenticates() && port.ignores_users()) unrestricted.push_back(place);
+      if (port.admits_clients()) shared.push_back(place);
       if (!port.has_tls()) plain.push_back(place);
     }
   }
@@ -168,13 +171,48 @@ void check_ports(const std::vector<MemberState>& members, bool for_peers, std::v
                    "add the user root if it is missing and run `etcdctl auth enable`, or delete the unused users and roles: "
                    "see security.md#users-and-roles in the manual"});
   }
+  if (!shared.empty()) {
+    out.push_back(
+        {"shared_authority", "cluster",
+         "one CA signs clients and peers, so any client can pose as a member: " + absl::StrJoin(shared, ", "),
+         "set --peer-cert-allowed-cn to the common names of the members' peer certificates, or give the peers a CA of "
+         "their own: see security.md#tls in the manual"});
+  }
   if (!plain.empty()) {
     out.push_back({"no_tls", "cluster", side + " traffic is not encrypted: " + absl::StrJoin(plain, ", "),
                    "use https in the " + side + " URLs: see security.md#tls in the manual"});
   }
 }
 
+// --- clients ---
+
+// It is only a note, because one busy service among small clients looks the same as a leak.
+void check_heaviest(const std::vector<MemberState>& members, uint64_t (clientspb::Client::*amount)() const, const char* things,
+                    std::vector<Observation>& out) {
+  constexpr uint64_t kHeldMin = 1000, kFactorMin = 10;
+  std::multimap<uint64_t, std::pair<const MemberState*, const clientspb::Client*>, std::greater<>> ranking;
+  for (const MemberState& state : members) {
+    for (const clientspb::Client& client : state.heaviest_clients()) ranking.insert({(client.*amount)(), {&state, &client}});
+  }
+  if (ranking.empty()) return;
+  const uint64_t most = ranking.begin()->first, next = ranking.size() > 1 ? std::next(ranking.begin())->first : 0;
+  if (most < kHeldMin || most < kFactorMin * next) return;
+  const auto [state, client] = ranking.begin()->second;
+  const std::string name = client->user().empty() ? "" : base::flags::quote(client->user()) + " ";
+  out.push_back(
+      {"heavy_client", display_name(state->member()),
+       std::format("the client {}at {} holds {} {}, and no other more than {}", name, client->address(), most, things, next),
+       "see whether that grows in `etcdctl clients`; if so, the client leaks them"});
+}
+
 }  // namespace
+
+std::vector<Observation> check_heavy_clients(const std::vector<MemberState>& members) {
+  std::vector<Observation> out;
+  check_heaviest(members, &clientspb::Client::watches, "watches", out);
+  check_heaviest(members, &clientspb::Client::leases, "leases", out);
+  return out;
+}
 
 std::vector<Observation> check_production(const std::vector<MemberState>& members) {
   std::vector<Observation> out;

@@ -22,6 +22,8 @@ std::vector<Observation> check_configuration(const std::vector<browsepb::MemberS
 std::vector<Observation> check_observer(const std::vector<browsepb::Certificate>& certificates, int64_t unix_s);
 // Notes on what a cluster in production should have. There are none unless a member listens beyond the loopback.
 std::vector<Observation> check_production(const std::vector<browsepb::MemberState>& members);
+// Notes on a connection that holds far more watches or leases than any other.
+std::vector<Observation> check_heavy_clients(const std::vector<browsepb::MemberState>& members);
 // For each name, the first to end of the certificates that clients use and that are due for renewal; the earliest first.
 // `reported`: certificates that have a finding of their own, besides those of the members.
 std::vector<browsepb::ClientCertificate> expiring_clients(const std::vector<browsepb::MemberState>& members,

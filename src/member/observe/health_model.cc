@@ -89,6 +89,8 @@ constexpr HealthCheck kHealthChecks[] = {
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
     {"no_authentication", Severity::kNote},
+    {"shared_authority", Severity::kNote},
+    {"heavy_client", Severity::kNote},
     {"no_tls", Severity::kNote},
     {"no_backup", Severity::kNote},
     {"no_compaction", Severity::kNote},
@@ -119,6 +121,9 @@ constexpr const char* kFreeSpaceAdvice =
     "if nothing is left to undo, `etcdctl compact now` discards the history, whose size `etcdctl du` shows; if that is not "
     "enough, delete keys and compact again, or raise --quota-backend-bytes on all members: see recovery.md#free-space in the "
     "manual";
+constexpr const char* kFreeLeasesAdvice =
+    "a compaction frees no lease. Stop the client that `etcd ctl lease list` names, then revoke its leases: see "
+    "on-call.md#leases-fill-the-store in the manual";
 constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see recovery.md#a-nearly-full-disk in the manual";
 constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-different-data in the manual";
 constexpr const char* kLineagesAdvice =
@@ -204,6 +209,7 @@ class Assessment {
     }
     // No member answers, but the reason is known.
     if (members_.empty() && !facts_.addresses.empty()) {
+      for (const Observation& one : check_heavy_clients(members_)) add(one.check, one.where, one.what, one.advice);
       for (const AddressProblem& problem : facts_.addresses) check_address(problem);
       report_.set_summary("no member at these endpoints serves");
       return std::move(report_);
@@ -223,6 +229,7 @@ class Assessment {
     for (const Observation& one : check_configuration(members_, facts_.unix_s)) add(one.check, one.where, one.what, one.advice);
     check_client_certificates();
     for (const Observation& one : check_production(members_)) add(one.check, one.where, one.what, one.advice);
+    for (const Observation& one : check_heavy_clients(members_)) add(one.check, one.where, one.what, one.advice);
     for (const AddressProblem& problem : facts_.addresses) check_address(problem);
     explain_broken_links();
     for (browsepb::Finding& warning : warnings_) *report_.add_findings() = std::move(warning);
@@ -490,19 +497,24 @@ class Assessment {
       if (is_near_quota(state)) full.push_back(&state);
     }
     std::string usage;
+    const char* advice = kFreeSpaceAdvice;
     if (!full.empty()) {
       const auto room_of = [](const MemberState* state) { return state->status().dbsizequota() - bytes_against_quota(*state); };
       const MemberState& fullest = **std::ranges::min_element(full, {}, room_of);
       usage =
           "uses " + size_text(bytes_against_quota(fullest)) + " of its quota of " + size_text(fullest.status().dbsizequota());
+      if (std::cmp_greater(2 * fullest.lease_bytes(), bytes_against_quota(fullest))) {
+        usage += ", mostly for " + std::to_string(fullest.leases()) + " leases";
+        advice = kFreeLeasesAdvice;
+      }
     }
     if (!raisers.empty()) {
       add("no_space", raisers.size() == 1 ? name_by_id(raisers[0]) : "cluster",
           "alarm NOSPACE: the cluster refuses writes" + (usage.empty() ? "" : "; the store " + usage + alarm_end_text(raisers)),
-          is_disk ? kFreeDiskAdvice : kFreeSpaceAdvice);
+          is_disk ? kFreeDiskAdvice : advice);
     } else if (!full.empty()) {
       add("quota_nearly_full", full.size() == 1 ? name_of(*full[0]) : "cluster", usage + "; at the quota it refuses writes",
-          kFreeSpaceAdvice);
+          advice);
     }
   }
 

@@ -31,10 +31,12 @@
 #include "member/integrity/lineage_keeper.h"
 #include "member/integrity/peer_hash.h"
 #include "member/integrity/self_repair.h"
+#include "member/leases.h"
 #include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
 #include "member/observe/health.h"
 #include "member/observe/health_model.h"
+#include "member/observe/traffic.h"
 #include "member/operations/fitness_check.h"
 #include "member/quota/definition.h"
 #include "member/quota/quota_report.h"
@@ -44,6 +46,7 @@
 #include "member/versions/peer_survey.h"
 #include "member/versions/release_monitor.h"
 #include "member/versions/version_monitor.h"
+#include "member/watch/watch_session.h"
 #include "mvcc/store.h"
 #include "net/local_only.h"
 #include "net/tls/certificate.h"
@@ -199,6 +202,29 @@ bool ignores_users(const auth::Store& store) {
   return !store.enabled() && (store.has_users() || store.any_role(is_for_users));
 }
 
+// Whether the peer port takes the certificate of an ordinary client.
+bool admits_clients_as_peers(const Environment& environment) {
+  if (environment.peer_tls == nullptr || environment.client_tls == nullptr) return false;
+  const net::TlsOptions& options = environment.peer_tls->options();
+  if (!options.allowed_cns.empty() || !options.allowed_hostnames.empty()) return false;
+  const auto peers = environment.peer_tls->current(), clients = environment.client_tls->current();
+  return std::ranges::any_of(clients->certificates().authority_fingerprints, [&peers](const std::string& authority) {
+    return peers->certificates().authority_fingerprints.contains(authority);
+  });
+}
+
+void fill_heaviest_clients(const Components& parts, MemberState& state) {
+  std::vector<clientspb::Client> clients = list_clients(parts);
+  // Each round takes from those that are left, so no client is reported twice.
+  for (const auto amount : {&clientspb::Client::watches, &clientspb::Client::leases}) {
+    for (int taken = 0; taken < 2 && !clients.empty(); ++taken) {
+      const auto heaviest = std::ranges::max_element(clients, {}, amount);
+      if (std::invoke(amount, *heaviest) == 0) break;
+      state.add_heaviest_clients()->Swap(&*heaviest);
+    }
+  }
+}
+
 void fill_open_ports(const Components& parts, MemberState& state) {
   const auto add = [&](const net::Urls& urls, const cluster::TlsConfig& tls, bool for_peers, bool has_logins) {
     for (const net::Url& url : urls) {
@@ -208,6 +234,7 @@ void fill_open_ports(const Components& parts, MemberState& state) {
       port.set_for_peers(for_peers);
       port.set_has_tls(url.is_tls());
       port.set_authenticates(has_logins || (url.is_tls() && (tls.client_cert_auth || !tls.trusted_ca_file.empty())));
+      port.set_admits_clients(for_peers && url.is_tls() && admits_clients_as_peers(parts.environment));
       port.set_ignores_users(!for_peers && ignores_users(parts.access.store()));
     }
   };
@@ -270,6 +297,9 @@ MemberState state_in_memory(const Components& parts) {
   fill_full_quotas(parts.prefix_quotas, state);
   fill_client_certificates(parts.environment.client_tls, state);
   fill_open_ports(parts, state);
+  fill_heaviest_clients(parts, state);
+  state.set_leases(parts.leases.lessor().size());
+  state.set_lease_bytes(state.leases() * lease::kStoredBytesPerLease);
   state.set_is_compacted(is_compacted_regularly(parts));
   state.set_alarm_free_bytes(parts.quota.recovery_bytes());
   state.set_force_new_cluster(parts.config.was_forced);
@@ -498,6 +528,17 @@ etcdserverpb::StatusResponse status_of(const Components& parts) {
   const std::optional<browsepb::BackupState> backup_state = backup != nullptr ? backup->state() : std::nullopt;
   if (backup_state) put_backup_state(*backup_state, response);
   return response;
+}
+
+std::vector<clientspb::Client> list_clients(const Components& parts) {
+  if (parts.environment.traffic == nullptr) return {};
+  WatchLoads loads;
+  for (const auto& [number, session] : parts.watchers.sessions()) {
+    WatchLoad& load = loads[session->stream().context().connection];
+    load.watches += session->watches();
+    load.queued_bytes += session->stream().queued_bytes();
+  }
+  return parts.environment.traffic->clients().list(loads);
 }
 
 void read_state(const Components& parts, std::function<void(MemberState)> done) {

@@ -22,6 +22,8 @@ void fill_header(const Consensus& consensus, int64_t revision, etcdserverpb::Res
 void fill_member(const cluster::Member& member, etcdserverpb::Member* out);
 
 etcdserverpb::StatusResponse status_of(const Components& parts);
+// The open client connections, in no order.
+std::vector<clientspb::Client> list_clients(const Components& parts);
 // Calls `done` once, within about a second even if the disk is stalled. Files are read on the helper thread.
 void read_state(const Components& parts, std::function<void(browsepb::MemberState)> done);
 // The states of all members, sorted by id. Calls `done` once: within a few seconds, or with `compare_data` when every member

@@ -6,6 +6,7 @@
 #include <functional>
 #include <utility>
 
+#include "wire/method_kind.h"
 #include "wire/reader.h"
 
 namespace member {
@@ -59,6 +60,15 @@ bool read_call(const rpc::FinishedUnary& call, KeyAccess* access) {
   return true;
 }
 
+std::string_view method_name(std::string_view path) { return path.substr(path.rfind('/') + 1); }
+
+// For a call without a key.
+bool counts_as_write(std::string_view path) {
+  static constexpr auto kReads =
+      std::to_array<std::string_view>({"Alarm", "AuthStatus", "Authenticate", "Check", "Hash", "HashKV", "Leader", "Status"});
+  return wire::method_kind(path) == wire::MethodKind::kRunOnce && !std::ranges::contains(kReads, method_name(path));
+}
+
 }  // namespace
 
 // The fuller the table, the shallower a folder must be to get its own entry.
@@ -81,27 +91,49 @@ Traffic::Folder& Traffic::folder_of(std::string_view key) {
   return current_window_[std::string()];
 }
 
-void Traffic::count_folder(const rpc::FinishedUnary& call) {
+int64_t Traffic::next_weight() {
   const uint64_t number = calls_++;
-  int64_t weight = 1;
-  if (number >= kUnsampledCallsMax) {
-    // Sample at a random position, so that periodic call patterns keep their true shares.
-    if (number % kSampleInterval == 0) sample_offset_ = random_.below(kSampleInterval);
-    if (number % kSampleInterval != sample_offset_) return;
-    weight = kSampleInterval;
-  }
-  KeyAccess access;
-  if (!read_call(call, &access)) return;
-  std::string user = user_of(call);
+  if (number < kUnsampledCallsMax) return 1;
+  // Sample at a random position, so that periodic call patterns keep their true shares.
+  if (number % kSampleInterval == 0) sample_offset_ = random_.below(kSampleInterval);
+  return number % kSampleInterval == sample_offset_ ? kSampleInterval : 0;
+}
+
+void Traffic::add_load(Folder& part, std::string user, std::string_view peer, const Folder& load) {
   if (current_users_.size() >= kUsersMax && !current_users_.contains(user)) user.clear();
-  for (Folder* const folder : {&folder_of(access.key), &current_users_[user]}) {
-    (access.writes ? folder->writes : folder->reads) += weight;
-    if (!call.status.ok()) folder->failures += weight;
-    folder->bytes_in += weight * call.request.size();
-    folder->bytes_out += weight * (call.source != nullptr ? call.source->size() : call.response.size());
-    const size_t bit = std::hash<std::string_view>()(call.context.peer) % (64 * folder->clients.size());
+  for (Folder* const folder : {&part, &current_users_[user]}) {
+    folder->reads += load.reads;
+    folder->writes += load.writes;
+    folder->failures += load.failures;
+    folder->bytes_in += load.bytes_in;
+    folder->bytes_out += load.bytes_out;
+    const size_t bit = std::hash<std::string_view>()(peer) % (64 * folder->clients.size());
     folder->clients[bit / 64] |= uint64_t{1} << (bit % 64);
   }
+}
+
+void Traffic::count_folder(const rpc::FinishedUnary& call) {
+  const int64_t weight = next_weight();
+  if (weight == 0 || call.context.path == "/browsepb.Browse/Traffic") return;
+  KeyAccess access;
+  const bool has_key = read_call(call, &access);
+  Folder load;
+  ((has_key ? access.writes : counts_as_write(call.context.path)) ? load.writes : load.reads) = weight;
+  load.failures = call.status.ok() ? 0 : weight;
+  load.bytes_in = weight * call.request.size();
+  load.bytes_out = weight * (call.source != nullptr ? call.source->size() : call.response.size());
+  if (has_key) return add_load(folder_of(access.key), user_of(call), call.context.peer, load);
+  // Some of these calls need no login, so their token has not been verified.
+  add_load(current_methods_[std::string(method_name(call.context.path))],
+           clients_.user_of(call.context).substr(0, kNameBytesMax), call.context.peer, load);
+}
+
+void Traffic::count_renewal(const rpc::CallContext& context, const std::string& user) {
+  clients_.count(context, user);
+  const int64_t weight = polling_.active ? next_weight() : 0;
+  if (weight == 0) return;
+  add_load(current_methods_["LeaseKeepAlive"], clients_.user_of(context).substr(0, kNameBytesMax), context.peer,
+           {.writes = weight});
 }
 
 // An invalid token names no user, and a second lookup would log it again.
@@ -121,17 +153,20 @@ void Traffic::record_slow_call(const rpc::FinishedUnary& call) {
 }
 
 void Traffic::end_window() {
+  clients_.end_window();
   const base::Instant now = clock_.now();
   std::erase_if(slow_, [now](const SlowCall& call) { return now - call.ended > kSlowCallRetention; });
   if (!polling_.active || now - polling_.began < kWindow / 2) return;
   last_window_length_ = now - std::exchange(polling_.began, now);
   last_window_.swap(current_window_);
   last_users_ = std::exchange(current_users_, {});
+  last_methods_ = std::exchange(current_methods_, {});
   if (now - polling_.last > kIdleTimeout) {
     polling_.active = false;
     last_window_length_ = {};
     last_window_.clear();
     last_users_.clear();
+    last_methods_.clear();
   }
   current_window_.clear();
   calls_ = 0;
@@ -167,6 +202,11 @@ void Traffic::report(browsepb::TrafficResponse& response) const {
     browsepb::FolderTraffic& out = *response.add_folders();
     out.set_folder(name);
     folder.write_to(out);
+  }
+  for (const auto& [name, load] : last_methods_) {
+    browsepb::FolderTraffic& out = *response.add_methods();
+    out.set_folder(name);
+    load.write_to(out);
   }
   for (const auto& [name, load] : last_users_) {
     browsepb::UserTraffic& out = *response.add_users();

@@ -1,7 +1,7 @@
-// Counts client requests by folder and user, and keeps the slowest calls, for `etcdctl top` and the console. It counts only
-// while a client polls, in windows of a few seconds; the last complete window is reported. Under heavy load one call in sixteen
-// is sampled. Memory is fixed: when the table fills up, new folders are counted under their parent, so totals stay correct.
-// Owner: core loop.
+// Counts client requests by folder or method and by user, and keeps the slowest calls, for `etcdctl top` and the console. It
+// counts only while a client polls, in windows of a few seconds; the last complete window is reported. Under heavy load one
+// call in sixteen is sampled. Memory is fixed: when the table fills up, new folders are counted under their parent, so totals
+// stay correct. Owner: core loop.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/rng.h"
 #include "browse.pb.h"
+#include "member/observe/client_table.h"
 #include "rpc/server.h"
 
 namespace member {
@@ -44,6 +45,10 @@ class Traffic {
     if (polling_.active) count_folder(call);
     if (slow_.size() < kSlowMax || call.took > slow_.back().took) record_slow_call(call);
   }
+  // Records a message of a keep-alive stream.
+  void count_renewal(const rpc::CallContext& context, const std::string& user);
+  // Unlike the other figures, these are always collected.
+  ClientTable& clients() { return clients_; }
   // To be called each kWindow.
   void end_window();
   // Records a poll. Calls `ready` as soon as report() has a complete window: at once if counting is already on.
@@ -77,12 +82,17 @@ class Traffic {
   };
 
   void count_folder(const rpc::FinishedUnary& call);
+  // For how many calls the next one counts; 0: it is not sampled.
+  int64_t next_weight();
+  // Adds `load` to `part` and to the user.
+  void add_load(Folder& part, std::string user, std::string_view peer, const Folder& load);
   Folder& folder_of(std::string_view key);
   std::string user_of(const rpc::FinishedUnary& call) const;
   void record_slow_call(const rpc::FinishedUnary& call);
 
   const base::Clock& clock_;
   const NameOf name_of_;
+  ClientTable clients_{clock_};
   mutable Polling polling_;
   bool stopped_ = false;
   base::Duration last_window_length_{0};  // length of the last window; 0: none
@@ -91,7 +101,8 @@ class Traffic {
   base::Rng random_{1};
   Folders current_window_, last_window_;
   Folders current_users_, last_users_;  // by name
-  std::vector<SlowCall> slow_;          // the slowest first
+  Folders current_methods_, last_methods_;
+  std::vector<SlowCall> slow_;  // the slowest first
 };
 
 }  // namespace member

@@ -62,6 +62,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void compacted(int64_t watch_id, int64_t compact_revision) override;
   void failed(int64_t watch_id, const base::Status& error) override;
 
+  const rpc::ServerStream& stream() const { return *stream_; }
+  size_t watches() const { return watch_stream_ == nullptr ? 0 : watch_stream_->watchers.size(); }
   // About how many events wait in the queue.
   double pending_events();
   void drained();

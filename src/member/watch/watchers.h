@@ -50,6 +50,7 @@ class Watchers final : public mvcc::Observer {
 
   mvcc::WatchHub& hub() { return hub_; }
   void refresh_metrics();
+  const std::map<uint64_t, WatchSession*>& sessions() const { return sessions_; }
 
   // --- for WatchSession ---
   uint64_t add(WatchSession* session) {

@@ -89,6 +89,7 @@ std::unique_ptr<Command> make_ctl_commands(Api api) {
   add_own(make_du_command());
   add(kFullNamesGroup, make_quota_command());
   add_own(make_top_command());
+  add_own(make_clients_command());
   add_own(make_doctor_command());
   add_own(make_undo_command());
   add_own(make_restore_command());

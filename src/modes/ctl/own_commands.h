@@ -26,6 +26,7 @@ std::unique_ptr<Command> make_diff_command();
 std::unique_ptr<Command> make_du_command();
 std::unique_ptr<Command> make_quota_command();
 std::unique_ptr<Command> make_top_command();
+std::unique_ptr<Command> make_clients_command();
 std::unique_ptr<Command> make_doctor_command();
 std::unique_ptr<Command> make_undo_command();
 std::unique_ptr<Command> make_restore_command();

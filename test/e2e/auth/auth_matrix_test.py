@@ -66,6 +66,8 @@ ROWS = {
     "Browse.Members": [(USER, {}, ""), (LOGIN, {"caller_only": True}, "")],
     "Browse.Fitness": [(LOGIN, {}, "")],
     "Browse.Usage": [(READ, {"prefix": text(IN)}, "")],
+    "Browse.Clients": [(ROOT, b"", "")],
+    "Browse.Leases": [(ROOT, b"", "")],
     "Browse.Traffic": [(ROOT, {}, "")],
     "Quota.Set": [(ROOT, {"definition": {"prefix": text(OUTSIDE), "observe": True}}, "")],
     "Quota.List": [(ROOT, {}, "")],

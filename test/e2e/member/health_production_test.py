@@ -67,6 +67,21 @@ class Notes(unittest.TestCase):
         member.ctl("auth", "enable", "--create-root", "--user=root:pw")
         self.assertEqual(notes(doctor(member, "--user=root:pw")), ["no_backup", "no_compaction", "single_voter"])
 
+    def test_one_authority_for_clients_and_peers(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        shared, own = Authority(folder), Authority(folder, "peers")
+        server = shared.sign("server", names="IP:127.0.0.1", subject="/O=test")
+        names = ["--peer-cert-allowed-cn=m1"]
+        for authority, flags, is_noted in ((shared, [], True), (shared, names, False), (own, [], False)):
+            with self.subTest(authority=authority.file, flags=flags):
+                peer = authority.sign("peer", "m1", "IP:127.0.0.1")
+                member = self.exposed(
+                    f"--cert-file={server[0]}", f"--key-file={server[1]}", f"--trusted-ca-file={shared.file}",
+                    f"--peer-cert-file={peer[0]}", f"--peer-key-file={peer[1]}", f"--peer-trusted-ca-file={authority.file}",
+                    "--listen-peer-urls=https://0.0.0.0:2380", *flags, scheme="https")
+                found = [note["advice"] for note in doctor(member)["notes"] if note["check"] == "shared_authority"]
+                self.assertEqual(["--peer-cert-allowed-cn" in advice for advice in found], [True] if is_noted else [])
+
     def test_settings_and_an_open_peer_port(self):
         member = self.exposed("--backup-url=file://{folder}/backup", "--auto-compaction-retention=1h",
                               "--listen-peer-urls=http://0.0.0.0:2380")

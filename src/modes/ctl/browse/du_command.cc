@@ -6,6 +6,7 @@
 
 #include "api/usage.h"
 #include "base/json/writer.h"
+#include "base/text/plural.h"
 #include "base/text/size_text.h"
 #include "browse.pb.h"
 #include "cli/invocation.h"
@@ -34,26 +35,31 @@ constexpr const char* kDuDetails =
 keys, and the number of writes to them. If there are old versions or deleted keys, HISTORY shows their bytes, which a
 compaction frees. Kubernetes keys (below /registry/) are grouped by resource, other keys by their first folder, or by more
 folders with --depth. Go etcd has to send all values for this, and does not report history. Quotas that overlap the
-prefix follow, fullest first.)";
+prefix follow, fullest first. Without a prefix it also counts the leases.)";
 
 struct DuOptions {
   uint64_t depth = 0;
 };
 
-struct DuQuotas {
+// What a member reports besides the keys.
+struct DuExtras {
   QuotaStates fullest;
-  uint64_t count = 0;
+  uint64_t quota_count = 0, leases = 0, lease_bytes = 0;
 };
 
-void print_quotas(const DuQuotas& quotas, Format format, std::ostream& out) {
-  if (quotas.count == 0) return;
-  out << "\nQUOTAS\n" << quotas_text(quotas.fullest, format);
-  const uint64_t omitted = quotas.count - static_cast<uint64_t>(quotas.fullest.size());
+void print_extras(const DuExtras& extras, Format format, std::ostream& out) {
+  if (extras.leases > 0) {
+    out << "\n"
+        << base::pluralize(static_cast<int64_t>(extras.leases), "lease") << ": " << base::size_text(extras.lease_bytes) << "\n";
+  }
+  if (extras.quota_count == 0) return;
+  out << "\nQUOTAS\n" << quotas_text(extras.fullest, format);
+  const uint64_t omitted = extras.quota_count - static_cast<uint64_t>(extras.fullest.size());
   if (omitted > 0) out << "and " << omitted << " more; see " << cli::as_typed("etcdctl quota list\n");
 }
 
-// History and quotas appear only where there are any.
-void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usage& total, const DuQuotas& quotas,
+// History, leases and quotas appear only where there are any.
+void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usage& total, const DuExtras& extras,
               Format format, std::ostream& out) {
   const bool has_history = total.history_bytes > 0;
   if (format == Format::kJson) {
@@ -71,7 +77,8 @@ void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usa
     json.end_array().key("total").begin_object();
     write_usage(total);
     json.end_object();
-    if (quotas.count > 0) json.key("quotas").raw(quotas_json(quotas.fullest)).field("quota_count", quotas.count);
+    if (extras.leases > 0) json.field("leases", extras.leases).field("lease_bytes", extras.lease_bytes);
+    if (extras.quota_count > 0) json.key("quotas").raw(quotas_json(extras.fullest)).field("quota_count", extras.quota_count);
     out << json.end_object().take() << "\n";
     return;
   }
@@ -85,7 +92,7 @@ void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usa
       if (has_history) rows.back().push_back(base::size_text(usage.history_bytes));
     }
     out << draw_table(header, rows);
-    return print_quotas(quotas, format, out);
+    return print_extras(extras, format, out);
   }
   const auto line = [&](const Usage& usage, const std::string& name) {
     out << std::format("{:>9} {:10} {:10}  ", base::size_text(usage.bytes), usage.keys, usage.versions)
@@ -94,7 +101,7 @@ void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usa
   out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
   for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : escape_name(name));
   line(total, "(total)");
-  print_quotas(quotas, format, out);
+  print_extras(extras, format, out);
 }
 
 using Parts = std::map<std::string, Usage, std::less<>>;
@@ -119,7 +126,7 @@ Status check_reachable(Connection& connection, const Setup& setup, const std::st
 // The server does the scan. It throttles the scan under write load, so this may take longer than other commands.
 constexpr int kUsageTimeoutFactor = 12;
 Status request_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found,
-                     DuQuotas& quotas) {
+                     DuExtras& extras) {
   browsepb::UsageRequest request;
   request.set_prefix(prefix);
   request.set_depth(depth);
@@ -129,7 +136,7 @@ Status request_usage(Connection& connection, const Setup& setup, const std::stri
   for (const browsepb::UsagePart& part : response.parts()) {
     found[part.name()] = {part.keys(), part.versions(), part.bytes(), part.history_bytes()};
   }
-  quotas = {response.quotas(), response.quota_count()};
+  extras = {response.quotas(), response.quota_count(), response.leases(), response.lease_bytes()};
   return status;
 }
 
@@ -159,9 +166,9 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
   if (exit.code != kExitOk) return exit;
   const std::string prefix = invocation.arguments.empty() ? "" : invocation.arguments[0];
   Parts found;
-  DuQuotas quotas;
+  DuExtras extras;
   Status status = check_reachable(connection, setup, prefix);
-  if (status.ok()) status = request_usage(connection, setup, prefix, options.depth, found, quotas);
+  if (status.ok()) status = request_usage(connection, setup, prefix, options.depth, found, extras);
   if (status.code() == Code::kUnimplemented) {
     invocation.terminal.err << "note: this server does not report history; only live keys are counted\n";
     status = scan_usage(connection, setup, prefix, options.depth, found);
@@ -172,7 +179,7 @@ Exit run_du(const Invocation& invocation, const DuOptions& options) {
   std::vector<std::pair<std::string, Usage>> parts(found.begin(), found.end());
   std::ranges::stable_sort(parts, std::greater<>(),
                            [](const auto& part) { return part.second.bytes + part.second.history_bytes; });
-  print_du(parts, total, quotas, setup.printer->format(), invocation.terminal.out);
+  print_du(parts, total, extras, setup.printer->format(), invocation.terminal.out);
   return exit;
 }
 

@@ -1,13 +1,16 @@
+#include <unistd.h>
+
 #include <ostream>
 
 #include "base/log.h"
 #include "cli/invocation.h"
 #include "client/lease_keeper.h"
 #include "modes/ctl/commands/commands.h"
+#include "modes/ctl/commands/renewal.h"
+#include "modes/ctl/health/lease_table.h"
 #include "modes/ctl/session.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
-#include "rpc/client/channel.h"
 
 namespace ctl {
 namespace {
@@ -22,7 +25,6 @@ using cli::kExitOk;
 using cli::parse_int;
 using etcdserverpb::LeaseKeepAliveResponse;
 
-constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 constexpr base::Duration kFirstAnswerDefault = std::chrono::seconds(5);  // without --dial-timeout
 constexpr base::Duration kBesideDialTimeout = std::chrono::seconds(1);
 
@@ -104,7 +106,10 @@ Exit run_time_to_live(const Invocation& invocation, const TimeToLiveOptions& opt
 Exit run_lease_list(const Invocation& invocation) {
   Setup setup;
   Connection connection;
-  Exit exit = open_session(invocation, setup, connection);
+  Exit exit = prepare(invocation, setup);
+  if (exit.code != kExitOk) return exit;
+  if (is_for_reading(invocation.command, STDOUT_FILENO) && print_lease_table(setup, invocation.terminal)) return exit;
+  exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
   etcdserverpb::LeaseLeasesResponse response;
   const Status status = connection.client->call("/etcdserverpb.Lease/LeaseLeases", etcdserverpb::LeaseLeasesRequest(),
@@ -113,38 +118,11 @@ Exit run_lease_list(const Invocation& invocation) {
   return setup.printer->lease_list(response);
 }
 
-struct OnceAnswer {
-  Status status;
-  LeaseKeepAliveResponse response;
-  bool done = false;
-};
-
-asio::awaitable<void> keep_alive_once(client::Client& client, int64_t id, OnceAnswer& answer) {
-  Result<std::unique_ptr<rpc::ClientStream>> stream =
-      co_await client.channel().stream(kKeepAlive, client.stream_options(false));
-  answer.status = stream.status();
-  if (stream.ok()) {
-    etcdserverpb::LeaseKeepAliveRequest request;
-    request.set_id(id);
-    std::string bytes = request.SerializeAsString();
-    answer.status = co_await (*stream)->write(std::move(bytes));
-    Result<std::optional<std::string>> message = co_await (*stream)->read();
-    if (!message.ok()) {
-      answer.status = message.status();
-    } else if (!message->has_value()) {
-      answer.status = Status(base::Code::kUnknown, "EOF");
-    } else if (!answer.response.ParseFromString(**message)) {
-      answer.status = Status(base::Code::kInternal, "grpc: failed to unmarshal the received message");
-    }
-  }
-  answer.done = true;
-}
-
 // Again and again while the server is away, as the Go client does.
 OnceAnswer keep_alive_once(Connection& connection, int64_t id) {
   for (;;) {
     OnceAnswer answer;
-    net::spawn(connection.loop.get_executor(), "keep-alive once", keep_alive_once(*connection.client, id, answer));
+    net::spawn(connection.loop.get_executor(), "keep-alive once", renew_once(*connection.client, id, answer));
     net::run_until(connection.loop, [&answer] { return answer.done; });
     const base::Code code = answer.status.code();
     if (answer.status.ok() || (code != base::Code::kUnavailable && code != base::Code::kInternal)) return answer;

@@ -5,6 +5,7 @@
 #include <ostream>
 
 #include "base/json/writer.h"
+#include "base/text/plural.h"
 #include "cli/invocation.h"
 #include "member/operations/quorum_check.h"
 #include "modes/ctl/health/cluster_survey.h"
@@ -51,6 +52,7 @@ void write_member(base::JsonWriter& json, const browsepb::MemberState& state, in
   if (!state.has_status() && !state.error().empty()) json.bytes_field("error", state.error());
   if (!state.status().version().empty()) json.bytes_field("version", state.status().version());
   if (state.release() != 0) json.field("release", uint64_t{state.release()});
+  if (state.leases() != 0) json.field("leases", state.leases());
   if (state.member().islearner()) json.field("learner", true);
   const auto add = [&json](const char* name, const std::optional<double>& value) {
     if (value) json.key(name).raw(std::to_string(*value));
@@ -104,6 +106,8 @@ void print_report(const SurveyFacts& facts, const browsepb::HealthReport& report
   print_all(report.findings(), "");
   print_all(report.notes(), "note: ");
   print_releases(facts, out);
+  const auto most = std::ranges::max_element(facts.members, {}, &browsepb::MemberState::leases);
+  if (members > 0 && most->leases() > 0) out << base::pluralize(static_cast<int64_t>(most->leases()), "lease") << "\n";
   out << report.summary() << "\n";
 }
 

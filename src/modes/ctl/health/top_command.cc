@@ -39,8 +39,8 @@ using cli::kExitOk;
 constexpr const char* kTopDetails =
     R"(Shows the load on the members, busiest folders first: reads, writes, request and response bytes per second, and the
 number of connections, over the last few seconds; then the same for the busiest users, and the slowest calls of the last minute.
-Kubernetes keys are grouped by resource. Watch traffic is not counted. On a terminal it refreshes until you press q or Ctrl-C,
-even while members are down.
+Kubernetes keys are grouped by resource. Without a prefix, calls that have no key count by method, as in (LeaseGrant). Watch
+traffic is not counted. On a terminal it refreshes until you press q or Ctrl-C, even while members are down.
 
 Members count only while a client polls them, so the first figures take up to three seconds.)";
 
@@ -81,7 +81,8 @@ using Loads = std::map<std::string, Load, std::less<>>;  // by name
 // The result of one polling round.
 struct TrafficSample {
   Loads folders;
-  Loads users;  // on all keys, whatever the prefix
+  Loads methods;  // of the calls without a key
+  Loads users;    // on all keys, whatever the prefix
   Load total;
   std::vector<SlowCall> slowest;
   std::vector<std::pair<std::string, std::string>> unreachable;  // endpoint and error
@@ -156,6 +157,11 @@ TrafficSample gather(const Members& members, std::string_view prefix, const TopO
       out.folders[std::string(api::usage_part(folder.folder(), prefix.size(), options.depth))].add(folder, seconds);
       out.total.add(folder, seconds);
     }
+    for (const FolderTraffic& method : member->traffic->methods()) {
+      if (!prefix.empty()) break;
+      out.methods[method.folder()].add(method, seconds);
+      out.total.add(method, seconds);
+    }
     for (const browsepb::UserTraffic& user : member->traffic->users()) out.users[user.user()].add(user.load(), seconds);
     for (const SlowCall& call : member->traffic->slowest()) {
       if (call.key().starts_with(prefix)) out.slowest.push_back(call);
@@ -195,6 +201,7 @@ std::string json_of(const TrafficSample& sample, const TopOptions& options) {
   };
   json.begin_object();
   write_loads("folders", sample.folders);
+  write_loads("methods", sample.methods);
   write_loads("users", sample.users);
   write_load(sample.total, json.key("total").begin_object());
   json.end_object().key("slowest").begin_array();
@@ -278,7 +285,9 @@ std::string top_text(const TrafficSample& sample, const TopOptions& options, Ter
     const size_t left = std::max(screen.rows, kRowsMin) - std::min(others, std::max(screen.rows, kRowsMin) - 1);
     limit = limit == 0 ? left : std::min<uint64_t>(limit, left);
   }
-  for (const auto& [name, load] : busiest(sample.folders, limit)) {
+  Loads parts = sample.folders;  // The name of a folder ends with a slash, so it is never that of a method.
+  for (const auto& [name, load] : sample.methods) parts["(" + name + ")"] = load;
+  for (const auto& [name, load] : busiest(parts, limit)) {
     out += load_line(*load, name.empty() ? "(in no folder)" : escape_name(name), narrow);
   }
   return out + load_line(sample.total, "(total)", narrow) + end;
