@@ -16,6 +16,7 @@
 #include "member/access/access.h"
 #include "member/environment.h"
 #include "member/errors.h"
+#include "member/key_ttl.h"
 #include "mvcc/request.h"
 #include "net/spawn.h"
 #include "net/timer_wait.h"
@@ -453,7 +454,7 @@ void put(const SitePtr& site, const RestRequestPtr& request) {
   if (!precondition.ok()) return request->fail(precondition.status());
   if (http.body.size() > site->parts.config.max_request_bytes) return request->fail(member::errors::request_too_large());
   if (request->target.has("ttl")) {
-    const Result<int64_t> ttl_s = read_ttl(request->target.value("ttl"));
+    const Result<int64_t> ttl_s = member::parse_key_ttl(request->target.value("ttl"));
     if (!ttl_s.ok()) return request->fail(ttl_s.status());
     return net::spawn(site->home.get_executor(), "rest put", put_with_ttl(site, request, *precondition, *ttl_s));
   }

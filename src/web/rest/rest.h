@@ -48,8 +48,6 @@ struct Precondition {
 };
 // From If-Match and If-None-Match: `*`, or one revision as in an ETag. kInvalidArgument: something else, or both.
 base::Result<Precondition> read_precondition(const rpc::Metadata& headers);
-// Parses "30", "30s" or "1m30s" into whole seconds, rounded up. kInvalidArgument: not a positive duration.
-base::Result<int64_t> read_ttl(std::string_view text);
 // The HTTP status for an error: that of the JSON gateway, unless HTTP has a more specific one.
 int rest_status(const base::Status& status);
 

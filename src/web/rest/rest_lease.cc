@@ -1,9 +1,6 @@
 // PUT with ?ttl=: the key is attached to a lease of its own. The next PUT with the same TTL finds that lease on the key and
 // renews it, through any member. The key is written before the lease is renewed, so that a write which fails its precondition
 // does not keep another client's key alive.
-//
-// Any user may grant a lease with an id of their choice, so ids must not be predictable. An id is 39 random bits followed by
-// a 24-bit digest of those bits, the key and the TTL. The digest only distinguishes our leases from those that clients manage.
 #include <algorithm>
 
 #include "auth/mac.h"
@@ -12,6 +9,7 @@
 #include "member/access/access.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/key_ttl.h"
 #include "member/quota/quota_check.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
@@ -30,17 +28,11 @@ namespace {
 
 // A lease may expire between two steps. If it does so repeatedly, its TTL is shorter than a round.
 constexpr int kRoundsMax = 5;
-constexpr int kDigestBits = 24;
-
-int64_t lease_id(uint64_t random, std::string_view key, int64_t ttl_s) {
-  const std::string digest = auth::mac("lease of a key", {std::to_string(random), key, std::to_string(ttl_s)});
-  return static_cast<int64_t>(random << kDigestBits | base::load_be64(digest.data()) >> (64 - kDigestBits));
-}
 
 int64_t fresh_lease_id(const member::Components& parts, std::string_view key, int64_t ttl_s) {
   const std::string random =
       auth::mac(parts.environment.secret, {"rest lease", std::to_string(parts.consensus.new_lease_id().value())});
-  return lease_id(std::max<uint64_t>(1, base::load_be64(random.data()) >> (kDigestBits + 1)), key, ttl_s);
+  return member::new_key_lease(base::load_be64(random.data()), key, ttl_s);
 }
 
 // The key as this member has it; a mod revision of 0 if it is absent.
@@ -58,8 +50,7 @@ asio::awaitable<Result<mvccpb::KeyValue>> read_pair(SitePtr site, RestRequestPtr
 
 // The lease that an earlier PUT with this TTL gave the key. 0: there is none, or the client may not read the key.
 int64_t reusable_lease(const Result<mvccpb::KeyValue>& pair, int64_t ttl_s) {
-  const int64_t lease = pair.ok() ? pair->lease() : 0;
-  return lease != 0 && lease == lease_id(static_cast<uint64_t>(lease) >> kDigestBits, pair->key(), ttl_s) ? lease : 0;
+  return pair.ok() && member::is_key_lease(pair->lease(), pair->key(), ttl_s) ? pair->lease() : 0;
 }
 
 struct LeasedWrite {

@@ -25,7 +25,6 @@ using base::Status;
 
 namespace {
 
-constexpr int64_t kNsPerSecond = 1'000'000'000;
 constexpr std::string_view kOpenEnd("\0", 1);
 
 Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
@@ -89,15 +88,6 @@ Result<Precondition> read_precondition(const rpc::Metadata& headers) {
   out.kind = is_if_match ? Precondition::Kind::kRevisionEquals : Precondition::Kind::kRevisionDiffers;
   out.revision = *revision;
   return out;
-}
-
-Result<int64_t> read_ttl(std::string_view text) {
-  if (const std::optional<int64_t> seconds = parse_number(text)) {
-    if (*seconds > 0) return *seconds;
-  } else if (const Result<int64_t> ns = base::flags::parse_duration(text); ns.ok() && *ns > 0) {
-    return *ns / kNsPerSecond + (*ns % kNsPerSecond > 0 ? 1 : 0);
-  }
-  return invalid("ttl takes a positive duration, such as 30s or 5m");
 }
 
 Result<int64_t> read_number(const Target& target, std::string_view name, int64_t fallback) {

@@ -4,6 +4,7 @@
 
 #include "auth/errors.h"
 #include "member/errors.h"
+#include "member/key_ttl.h"
 #include "mvcc/request.h"
 
 namespace web {
@@ -40,10 +41,10 @@ TEST_CASE("rest: preconditions") {
 }
 
 TEST_CASE("rest: a TTL is rounded up to seconds") {
-  CHECK(*read_ttl("30") == 30);
-  CHECK(*read_ttl("1m30s") == 90);
-  CHECK(*read_ttl("1ms") == 1);
-  for (const char* text : {"", "0", "0s", "-5s", "soon"}) CHECK(!read_ttl(text).ok());
+  CHECK(*member::parse_key_ttl("30") == 30);
+  CHECK(*member::parse_key_ttl("1m30s") == 90);
+  CHECK(*member::parse_key_ttl("1ms") == 1);
+  for (const char* text : {"", "0", "0s", "-5s", "soon"}) CHECK(!member::parse_key_ttl(text).ok());
 }
 
 TEST_CASE("rest: query parameters") {
