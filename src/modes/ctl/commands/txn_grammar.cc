@@ -116,25 +116,33 @@ bool set_target(std::string_view target, const std::string& value, Compare& comp
   return number.ok();
 }
 
-// The three commands that a transaction may hold; each leaves its request in `request`.
+template <class Options>
+std::shared_ptr<Options> with_flags(Command& command, void (*add_flags)(FlagSet&, Options&)) {
+  auto options = std::make_shared<Options>();
+  add_flags(command.flags(), *options);
+  return options;
+}
+
+// The three commands that a transaction may hold; each leaves its request in `request`. They have only the flags that are part
+// of a request, so that --ttl, --at and --dry-run are refused and not ignored.
 std::unique_ptr<Command> make_request_commands(etcdserverpb::RequestOp& request, bool& parsed) {
   auto root = std::make_unique<Command>("", "");
   root->silent_errors = true;
   root->prefix_matching = true;
-  Command& put = root->add(make_put_command());
-  put.run = [&request, &parsed, options = static_cast<PutOptions*>(put.state.get())](const Invocation& invocation) {
+  Command& put = root->add(std::make_unique<Command>("put", ""));
+  put.run = [&request, &parsed, options = with_flags(put, add_put_flags)](const Invocation& invocation) {
     parsed = true;
     if (invocation.arguments.size() > 2) return too_many_words("put takes a key and a value");
     return make_put_request(*options, invocation.arguments, invocation.terminal, *request.mutable_request_put());
   };
-  Command& get = root->add(make_get_command());
-  get.run = [&request, &parsed, options = static_cast<GetOptions*>(get.state.get())](const Invocation& invocation) {
+  Command& get = root->add(std::make_unique<Command>("get", ""));
+  get.run = [&request, &parsed, options = with_flags(get, add_get_flags)](const Invocation& invocation) {
     parsed = true;
     if (invocation.arguments.size() > 2) return too_many_words("get takes a key and a range end");
     return make_range_request(*options, invocation.arguments, *request.mutable_request_range());
   };
-  Command& del = root->add(make_del_command());
-  del.run = [&request, &parsed, options = static_cast<DelOptions*>(del.state.get())](const Invocation& invocation) {
+  Command& del = root->add(std::make_unique<Command>("del", ""));
+  del.run = [&request, &parsed, options = with_flags(del, add_del_flags)](const Invocation& invocation) {
     parsed = true;
     return make_delete_request(*options, invocation.arguments, invocation.terminal, *request.mutable_request_delete_range());
   };
