@@ -134,6 +134,12 @@ class RootLogin : public std::enable_shared_from_this<RootLogin> {
 
 }  // namespace
 
+base::Status check_root_password(const cluster::Config& config) {
+  const std::string variable = root_password_variable(config);
+  const base::Status read = variable.empty() ? base::Status() : read_root_password(variable).status();
+  return read.ok() ? read : read.with_context(variable);
+}
+
 void set_up_root_login(const member::Components& parts, std::function<void(const base::Status&)> done) {
   const std::string variable = root_password_variable(parts.config);
   const bool is_new = parts.store.current_revision() == 1 && parts.v2_store.index() == 0;

@@ -12,6 +12,9 @@
 
 namespace lifecycle {
 
+// Whether the password, if one is given, can be read and used.
+base::Status check_root_password(const cluster::Config& config);
+
 // Calls `done` when clients may be served, or with the reason why the password cannot be used; never if the member stops first.
 // REQUIRES: the member has applied an entry that it proposed since its start.
 void set_up_root_login(const member::Components& parts, std::function<void(const base::Status&)> done);

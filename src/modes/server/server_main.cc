@@ -27,7 +27,7 @@
 #include "cluster/version.h"
 #include "datadir/location.h"
 #include "io/real_disk.h"
-#include "lifecycle/start/key_files.h"
+#include "lifecycle/start/input_check.h"
 #include "modes/server/flag_table.h"
 #include "modes/server/flags.h"
 #include "modes/server/net_threads.h"
@@ -178,30 +178,22 @@ std::vector<std::string> environment_entries() {
   return entries;
 }
 
-// A start creates a log file, but its folder only if it rotates the file.
-Status check_log_folders(const cluster::LogConfig& log) {
-  for (const std::string& output : log.outputs) {
-    const std::filesystem::path folder = std::filesystem::path(output).parent_path();
-    std::error_code error;
-    if (log.rotation || !folder.is_absolute() || std::filesystem::is_directory(folder, error)) continue;
-    return Status(base::Code::kInvalidArgument, "--log-outputs: there is no folder " + folder.string());
-  }
-  return {};
-}
-
 Status check_configuration(CommandLine& line) {
   cluster::Config& config = line.config;
   if (line.proxy.on && config.advertise_client_urls.empty()) config.advertise_client_urls = config.listen_client_urls;
   Status status = cluster::validate_only(config);
-  if (status.ok()) status = check_log_folders(config.log);
   if (!status.ok()) return status;
   cluster::finish(config);
   const bool is_new = data_dir_type(config) != "member";
   if (line.proxy.on && is_new) return {};
   log_other_data(config);
   status = cluster::check_start(config);
-  if (status.ok()) status = lifecycle::check_key_files(config);
-  const bool founds = is_new && config.wal_dir.empty() && !config.is_auto() && !cluster::wants_discovery(config);
+  // This flag is text, which only check_start() parses.
+  if (!status.ok()) line.spelling = spelling_of_retention(config);
+  if (status.ok()) status = lifecycle::check_inputs(config, is_new);
+  std::error_code absent;
+  const bool founds = is_new && !std::filesystem::exists(config.effective_wal_dir(), absent) && !config.is_auto() &&
+                      !cluster::wants_discovery(config);
   if (status.ok() && founds) status = cluster::initial_members(config).status();
   if (status.ok()) check_compaction_unit(config);
   return status;
@@ -216,10 +208,8 @@ int check_main(int argc, char** argv) {
   write_notes(line.notes);
   write_notes(warnings(line.config));
   if (line.outcome == Outcome::kRun) {
+    line.spelling.clear();  // It is of a variable that was ignored.
     line.error = check_configuration(line).text();
-    // This flag is text, which only check_start() parses. Any other spelling is of a variable that was ignored.
-    const std::string hours = as_hours(line.config.auto_compaction_retention_text);
-    line.spelling = hours.empty() ? "" : "Did you mean auto-compaction-retention=" + hours + "?\n";
   }
   base::log::flush();
   if (!line.error.empty()) {

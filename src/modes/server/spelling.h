@@ -11,7 +11,7 @@ namespace cli {
 // Each is a line for the user, which shows the default or the type if the value resembles nothing valid.
 std::string spelling_of_word(const ServerFlag& flag, std::string_view word);
 std::string spelling_in_file(const ServerFlag& flag, const YamlValue& value);
-// "48h" for "2d"; empty unless it is a number of days or weeks.
-std::string as_hours(std::string_view text);
+// Of --auto-compaction-retention; empty if that is valid.
+std::string spelling_of_retention(const cluster::Config& config);
 
 }  // namespace cli

@@ -1,0 +1,108 @@
+#include "lifecycle/start/input_check.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <format>
+#include <string>
+#include <vector>
+
+#include "api/audit_log.h"
+#include "backup/keys.h"
+#include "backup/object_store.h"
+#include "base/log.h"
+#include "base/text/take.h"
+#include "cluster/transport_security.h"
+#include "lifecycle/service/root_login.h"
+#include "member/access/tokens.h"
+
+namespace lifecycle {
+namespace {
+
+using base::Status;
+using cluster::Config;
+
+Status bad_input(std::string_view flag, const std::string& why) {
+  return {base::Code::kInvalidArgument, std::format("--{}: {}", flag, why)};
+}
+
+Status of_flag(std::string_view flag, const Status& status) {
+  return status.ok() ? status : bad_input(flag, std::string(status.text()));
+}
+
+// A start creates the file, but not its folder.
+Status check_creatable(std::string_view flag, const std::filesystem::path& path) {
+  std::error_code error;
+  if (std::filesystem::is_directory(path, error)) return bad_input(flag, path.string() + " is a folder");
+  if (!path.has_parent_path() || std::filesystem::is_directory(path.parent_path(), error)) return {};
+  return bad_input(flag, "there is no folder " + path.parent_path().string());
+}
+
+Status check_outputs(std::string_view flag, const std::vector<std::string>& outputs) {
+  for (std::string_view output : outputs) {
+    if (output.empty() || output == "default" || output == "stderr" || output == "stdout" || output == "systemd/journal")
+      continue;
+    base::take_prefix(output, "file://");
+    if (Status status = check_creatable(flag, output); !status.ok()) return status;
+  }
+  return {};
+}
+
+// A log that is rotated gets its folder too.
+Status check_logs(const Config& config, bool /*is_new*/) {
+  Status status = config.log.rotation ? Status() : check_outputs("log-outputs", config.log.outputs);
+  cluster::AuditConfig audit = config.audit;
+  for (auto* list : {&audit.outputs, &audit.methods}) std::erase(*list, "");
+  if (!status.ok() || audit.outputs.empty()) return status;
+  status = api::AuditLog::check({audit.methods, audit.prefixes});
+  if (!status.ok()) return status;
+  return audit.rotation_json.empty()
+             ? check_outputs("audit-log-outputs", audit.outputs)
+             : of_flag("audit-log-rotation-config-json", base::log::parse_rotation(audit.rotation_json).status());
+}
+
+Status check_data_folders(const Config& config, bool is_new) {
+  std::error_code error;
+  for (const auto& [flag, folder] : {std::pair("data-dir", config.data_dir), std::pair("wal-dir", config.wal_dir)}) {
+    (void)std::filesystem::status(folder + "/.", error);
+    if (!folder.empty() && error == std::errc::not_a_directory) return bad_input(flag, folder + " is not a directory");
+  }
+  if (is_new || config.wal_dir.empty() || std::filesystem::exists(config.wal_dir, error)) return {};
+  return bad_input("wal-dir", std::format("there is no {}, though {} holds a member's data", config.wal_dir, config.data_dir));
+}
+
+Status check_certificate_files(const Config& original, bool /*is_new*/) {
+  Config config = original;
+  const auto is_generated = [](const cluster::TlsConfig& tls) {
+    return tls.auto_tls && tls.cert_file.empty() && tls.key_file.empty();
+  };
+  if ((is_generated(config.peer_tls) || is_generated(config.client_tls)) && config.self_signed_cert_validity_years == 0) {
+    return bad_input("self-signed-cert-validity", "it must be greater than 0");
+  }
+  config.peer_tls.auto_tls = config.client_tls.auto_tls = false;
+  const auto peers = cluster::open_tls(config, cluster::TlsSide::kMembers);
+  Status status = peers.status();
+  if (status.ok() && !is_generated(original.peer_tls)) status = cluster::dial_options(config, *peers).status();
+  return status.ok() ? cluster::open_tls(config, cluster::TlsSide::kClients).status() : status;
+}
+
+Status check_logins(const Config& config, bool is_new) {
+  const Status keys = of_flag("auth-token", member::Tokens::check_keys(config.auth_token));
+  return keys.ok() && is_new ? check_root_password(config) : keys;
+}
+
+Status check_backup(const Config& config, bool /*is_new*/) {
+  if (config.backup_url.empty()) return {};
+  const Status url = backup::check_store_url(config.backup_url);
+  return url.ok() && !config.backup_key_file.empty() ? backup::Keys::read(config.backup_key_file).status() : url;
+}
+
+}  // namespace
+
+Status check_inputs(const Config& config, bool is_new) {
+  for (const auto check : {check_logs, check_data_folders, check_certificate_files, check_logins, check_backup}) {
+    if (Status status = check(config, is_new); !status.ok()) return status;
+  }
+  return {};
+}
+
+}  // namespace lifecycle
