@@ -209,7 +209,6 @@ class Assessment {
     }
     // No member answers, but the reason is known.
     if (members_.empty() && !facts_.addresses.empty()) {
-      for (const Observation& one : check_heavy_clients(members_)) add(one.check, one.where, one.what, one.advice);
       for (const AddressProblem& problem : facts_.addresses) check_address(problem);
       report_.set_summary("no member at these endpoints serves");
       return std::move(report_);

@@ -175,5 +175,15 @@ class Incident(unittest.TestCase):
         self.assertEqual(process.stdout.readline().strip(), waiter["name"])
 
 
+class Learner(unittest.TestCase):
+    def test_its_clients_are_listed(self):
+        with harness.Cluster(size=1) as cluster:
+            voter, learner = cluster.leader(), cluster.add(learner=True)
+            learner.start()
+            wait_until("it has published its URL", lambda: learner.client_url in voter.ctl("member", "list").stdout)
+            clients = json.loads(voter.ctl("clients", "-w", "json").stdout)["clients"]
+            self.assertEqual({one["member"] for one in clients}, {voter.name, learner.name})
+
+
 if __name__ == "__main__":
     harness.main(only_ours="Additional gRPC services")

@@ -72,8 +72,7 @@ Exit run_clients(const Invocation& invocation, const ClientsOptions& options) {
         base::Status status =
             member.call("/browsepb.Browse/Clients", clientspb::ClientsRequest(), client::Retry::kRead, response);
         for (clientspb::Client& client : *response.mutable_clients()) all.push_back({name, std::move(client)});
-        if (status.code() != base::Code::kUnimplemented) return status;
-        return base::Status(status.code(), "it does not report its clients (Go etcd, or an earlier release)");
+        return status;
       });
   const size_t count = all.size();
   std::ranges::sort(all, std::greater<>(),

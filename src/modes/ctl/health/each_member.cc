@@ -39,18 +39,30 @@ class MemberRound {
   Status visit(const std::string& url) {
     EndpointConnection connection;
     if (const Exit exit = connection.open(setup_, url); exit.code != cli::kExitOk) return {Code::kUnavailable, exit.error};
-    etcdserverpb::MemberListResponse list;
-    Status listed =
-        connection.call("/etcdserverpb.Cluster/MemberList", etcdserverpb::MemberListRequest(), client::Retry::kRead, list);
-    if (!listed.ok()) return listed;
-    if (!cluster_) cluster_ = list;
-    if (list.header().cluster_id() != cluster_->header().cluster_id())
+    etcdserverpb::StatusResponse status;  // A learner refuses to list the members, but answers this.
+    Status reached =
+        connection.call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), client::Retry::kRead, status);
+    if (reached.ok() && !cluster_) reached = read_members(connection);
+    if (!reached.ok()) return reached;
+    const etcdserverpb::ResponseHeader& header = status.header();
+    if (header.cluster_id() != cluster_->header().cluster_id())
       return {Code::kUnavailable, "another cluster answers at " + url};
-    if (!asked_.insert(list.header().member_id()).second) return {};
-    const auto self = std::ranges::find(list.members(), list.header().member_id(), &etcdserverpb::Member::id);
-    const std::string name = self == list.members().end() ? url : member::display_name(*self);
-    if (Status answered = ask_(name, connection); !answered.ok()) failures_.push_back({name, std::move(answered)});
+    if (!asked_.insert(header.member_id()).second) return {};
+    const auto self = std::ranges::find(cluster_->members(), header.member_id(), &etcdserverpb::Member::id);
+    const std::string name = self == cluster_->members().end() ? url : member::display_name(*self);
+    if (Status answered = ask_(name, connection); !answered.ok()) {
+      const Status unknown(Code::kUnimplemented, "it does not report its clients (Go etcd, an earlier release, or a proxy)");
+      failures_.push_back({name, answered.code() == Code::kUnimplemented ? unknown : answered});
+    }
     return {};
+  }
+
+  Status read_members(EndpointConnection& connection) {
+    etcdserverpb::MemberListResponse list;
+    Status status =
+        connection.call("/etcdserverpb.Cluster/MemberList", etcdserverpb::MemberListRequest(), client::Retry::kRead, list);
+    if (status.ok()) cluster_ = std::move(list);
+    return status;
   }
 
   const Setup& setup_;

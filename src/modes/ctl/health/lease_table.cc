@@ -71,6 +71,8 @@ bool print_lease_table(const Setup& setup, Terminal& terminal) {
     return false;
   }
   terminal.out << lease_table_text(answers) << std::flush;
+  if (std::ranges::none_of(answers, &LeasesResponse::knows_remaining))
+    terminal.err << "note: no leader reports the time left\n";
   for (const MemberFailure& failure : failures) {
     terminal.err << "note: the clients of " << escape_name(failure.name)
                  << " are missing: " << escape_name(failure.error.text()) << "\n";
