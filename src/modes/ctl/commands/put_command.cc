@@ -31,60 +31,90 @@ struct PutCommandOptions : PutOptions {
   std::string ttl;
 };
 
-// Renews the lease that an earlier write with this TTL gave the key, so that a script that refreshes a key piles up no leases.
-// 0: there is none, or the user may not read the key.
-int64_t renew_key_lease(const Invocation& invocation, Connection& connection, const std::string& key, int64_t ttl_s) {
-  etcdserverpb::RangeRequest range;
-  range.set_key(key);
-  etcdserverpb::RangeResponse found;
-  const base::Status read =
-      connection.client->call("/etcdserverpb.KV/Range", range, client::Retry::kRead, connection.end, found);
-  if (!read.ok() || found.kvs().empty() || !member::is_key_lease(found.kvs(0).lease(), key, ttl_s)) return 0;
-  OnceAnswer renewed;
-  net::spawn(connection.loop.get_executor(), "renewal", renew_once(*connection.client, found.kvs(0).lease(), renewed));
-  if (!net::run_until(connection.loop, [&renewed] { return renewed.done; }, connection.end.value_or(base::Instant::max()))) {
-    leave(invocation, failed(base::Status(base::Code::kDeadlineExceeded, "context deadline exceeded")));
-  }
-  // Anybody can grant a lease with such an id and another TTL.
-  return renewed.status.ok() && renewed.response.ttl() == ttl_s ? found.kvs(0).lease() : 0;
-}
+// A put whose key gets a lease of its own (member/key_ttl.h).
+class PutWithTtl {
+ public:
+  PutWithTtl(const Invocation& invocation, etcdserverpb::PutRequest request, int64_t ttl_s)
+      : invocation_(invocation), request_(std::move(request)), ttl_s_(ttl_s) {}
 
-Exit put_with_ttl(const Invocation& invocation, etcdserverpb::PutRequest request, int64_t ttl_s) {
-  Setup setup;
-  Connection connection;
-  Exit exit = prepare(invocation, setup);
-  setup.config.quiet = !global_flags(invocation.command).debug;  // A user who may only write is refused the read.
-  if (exit.code != kExitOk) return exit;
-  connection.end = connection.deadline(setup);
-  exit = connect(setup.config, connection);
-  if (exit.code != kExitOk) return exit;
-  const auto call = [&connection](const char* method, const google::protobuf::MessageLite& message, auto&& response) {
-    return connection.client->call(method, message, client::Retry::kWrite, connection.end, response);
-  };
-  request.set_lease(renew_key_lease(invocation, connection, request.key(), ttl_s));
-  const bool is_new = request.lease() == 0;
-  if (is_new) {
+  Exit run() {
+    Setup setup;
+    Exit exit = prepare(invocation_, setup);
+    if (exit.code != kExitOk) return exit;
+    setup.config.quiet = !global_flags(invocation_.command).debug;  // A user who may only write is refused the read.
+    connection_.end = connection_.deadline(setup);
+    exit = connect(setup.config, connection_);
+    if (exit.code != kExitOk) return exit;
+    etcdserverpb::PutResponse response;
+    // A script that refreshes a key must not pile up leases. The write comes before the renewal, so that a write which is
+    // refused does not keep the old value alive.
+    if (const int64_t lease = earlier_lease(); lease != 0) {
+      request_.set_lease(lease);
+      const base::Status put = call("/etcdserverpb.KV/Put", request_, response);
+      if (!put.ok() && put.code() != base::Code::kNotFound) return failed(put);
+      if (put.ok() && renews(lease)) return setup.printer->put(response);
+    }
+    const base::Status put = put_with_new_lease(response);
+    return put.ok() ? setup.printer->put(response) : failed(put);
+  }
+
+ private:
+  base::Status call(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response,
+                    client::Retry retry = client::Retry::kWrite) {
+    return connection_.client->call(method, request, retry, connection_.end, response);
+  }
+
+  // The lease that an earlier write with this TTL gave the key. 0: there is none, or the user may not read the key.
+  int64_t earlier_lease() {
+    etcdserverpb::RangeRequest range;
+    range.set_key(request_.key());
+    etcdserverpb::RangeResponse found;
+    if (!call("/etcdserverpb.KV/Range", range, found, client::Retry::kRead).ok() || found.kvs().empty()) return 0;
+    const int64_t lease = found.kvs(0).lease();
+    if (!member::is_key_lease(lease, request_.key(), ttl_s_)) return 0;
+    // Anybody can grant a lease with such an id and another TTL, and a member raises a TTL that is too short.
+    etcdserverpb::LeaseTimeToLiveRequest question;
+    question.set_id(lease);
+    etcdserverpb::LeaseTimeToLiveResponse answer;
+    const base::Status asked = call("/etcdserverpb.Lease/LeaseTimeToLive", question, answer, client::Retry::kRead);
+    return asked.ok() && answer.grantedttl() == ttl_s_ ? lease : 0;
+  }
+
+  bool renews(int64_t lease) {
+    OnceAnswer renewed;
+    net::spawn(connection_.loop.get_executor(), "renewal", renew_once(*connection_.client, lease, renewed));
+    if (!net::run_until(connection_.loop, [&renewed] { return renewed.done; }, *connection_.end)) {
+      leave(invocation_, failed(base::Status(base::Code::kDeadlineExceeded, "context deadline exceeded")));
+    }
+    return renewed.status.ok() && renewed.response.ttl() > 0;
+  }
+
+  base::Status put_with_new_lease(etcdserverpb::PutResponse& response) {
     uint64_t random = 0;
     VERIFY(RAND_bytes(reinterpret_cast<unsigned char*>(&random), sizeof random) == 1);
-    request.set_lease(member::new_key_lease(random, request.key(), ttl_s));
+    request_.set_lease(member::new_key_lease(random, request_.key(), ttl_s_));
     etcdserverpb::LeaseGrantRequest grant;
-    grant.set_id(request.lease());
-    grant.set_ttl(ttl_s);
-    const base::Status granted = call("/etcdserverpb.Lease/LeaseGrant", grant, etcdserverpb::LeaseGrantResponse());
-    if (!granted.ok()) return failed(granted);
+    grant.set_id(request_.lease());
+    grant.set_ttl(ttl_s_);
+    etcdserverpb::LeaseGrantResponse granted;
+    if (base::Status status = call("/etcdserverpb.Lease/LeaseGrant", grant, granted); !status.ok()) return status;
+    base::Status put = call("/etcdserverpb.KV/Put", request_, response);
+    // After other errors, such as a timeout, the write may have been applied.
+    using enum base::Code;
+    if (put.code() == kPermissionDenied || put.code() == kInvalidArgument || put.code() == kResourceExhausted) {
+      etcdserverpb::LeaseRevokeRequest revoke;
+      revoke.set_id(request_.lease());
+      etcdserverpb::LeaseRevokeResponse revoked;
+      (void)call("/etcdserverpb.Lease/LeaseRevoke", revoke, revoked);  // Otherwise it expires.
+    }
+    return put;
   }
-  etcdserverpb::PutResponse response;
-  const base::Status put = call("/etcdserverpb.KV/Put", request, response);
-  if (put.ok()) return setup.printer->put(response);
-  // After other errors, such as a timeout, the write may have been applied.
-  using enum base::Code;
-  if (is_new && (put.code() == kPermissionDenied || put.code() == kInvalidArgument || put.code() == kResourceExhausted)) {
-    etcdserverpb::LeaseRevokeRequest revoke;
-    revoke.set_id(request.lease());
-    (void)call("/etcdserverpb.Lease/LeaseRevoke", revoke, etcdserverpb::LeaseRevokeResponse());  // Otherwise it expires.
-  }
-  return failed(put);
-}
+
+  const Invocation& invocation_;
+  etcdserverpb::PutRequest request_;
+  const int64_t ttl_s_;
+  Connection connection_;
+};
 
 Exit run_put(const Invocation& invocation, const PutCommandOptions& options) {
   // etcdctl drops further words, and scripts may rely on that.
@@ -100,7 +130,7 @@ Exit run_put(const Invocation& invocation, const PutCommandOptions& options) {
     if (request.lease() != 0 || options.ignore_lease) {
       return cli::fail(cli::kExitBadArguments, "--ttl cannot be combined with --lease or --ignore-lease");
     }
-    return put_with_ttl(invocation, std::move(request), *ttl_s);
+    return PutWithTtl(invocation, std::move(request), *ttl_s).run();
   }
   Setup setup;
   etcdserverpb::PutResponse response;
