@@ -14,7 +14,9 @@ namespace {
 std::optional<KeyRevert> plan_restore(const mvccpb::KeyValue* now, mvccpb::KeyValue* old, const RestoreRequest& request,
                                       RevertObserver& observer) {
   const std::string& key = now != nullptr ? now->key() : old->key();
-  if (now != nullptr && old != nullptr && now->value() == old->value()) {
+  const bool loses_lease =
+      request.includes_leased && now != nullptr && now->lease() != 0 && old != nullptr && old->lease() == 0;
+  if (now != nullptr && old != nullptr && now->value() == old->value() && !loses_lease) {
     ++observer.counts.unchanged;
     return std::nullopt;
   }

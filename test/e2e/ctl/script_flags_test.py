@@ -2,6 +2,7 @@
 """put --ttl, -w jsonl and import --prune."""
 
 import json
+import re
 import shlex
 import subprocess
 import unittest
@@ -58,6 +59,22 @@ class TimeToLive(Case):
         self.ctl("put", "key", "2", "--ttl=300")
         self.ctl("lease", "revoke", lease)
         self.assertEqual(self.keys(), {"key": "2"})
+
+    def test_a_refused_write_does_not_renew_the_old_value(self):
+        def renewals():
+            return re.search(rb'grpc_server_started_total\{grpc_method="LeaseKeepAlive".*', self.member.get("/metrics")[2])[0]
+        self.ctl("put", "--ttl=5m", "key", "old")
+        before = renewals()
+        self.assertIn("too large", self.ctl("put", "--ttl=5m", "key", stdin="x" * 1_700_000, check=False).stderr)
+        self.assertEqual(renewals(), before)
+        self.ctl("put", "--ttl=5m", "key", "new")
+        self.assertNotEqual(renewals(), before)
+
+    def test_a_transaction_refuses_the_flags_that_it_would_ignore(self):
+        self.ctl("put", "key", "old")
+        for line in ("put key new --ttl=5", "del key --dry-run", "get key --at=1m"):
+            done = self.ctl("txn", stdin=f"\n{line}\n\n\n", check=False)
+            self.assertEqual((done.returncode, self.keys()), (3, {"key": "old"}), line)
 
     def test_a_refusal_leaves_no_lease(self):
         for flags in (["--ttl=0"], ["--ttl="], ["--ttl=soon"], ["--ttl=5", "--lease=1"], ["--ttl=5", "--ignore-lease"]):
@@ -128,6 +145,12 @@ class Prune(Case):
         self.assertIn("app/lock", self.keys())
         self.ctl(*self.PRUNE, "--leased", stdin=self.file)
         self.assertNotIn("app/lock", self.keys())
+
+    def test_leased_takes_the_lease_from_an_equal_value(self):
+        self.ctl("put", "app/same", "1", "--ttl=5m")
+        self.ctl(*self.PRUNE, "--leased", stdin=self.file)
+        self.ctl("lease", "revoke", *self.leases())
+        self.assertIn("app/same", self.keys())
 
     def test_writes_that_race_with_it_stay(self):
         importing = self.background(*self.PRUNE)

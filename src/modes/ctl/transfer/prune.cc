@@ -12,6 +12,7 @@
 #include "cli/invocation.h"
 #include "modes/ctl/print/readable.h"
 #include "modes/ctl/undo/revert_printer.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -119,7 +120,7 @@ void report_prune(const client::RevertCounts& counts, bool is_json, bool is_dry_
 Exit import_and_prune(const Invocation& invocation, const PruneOptions& options,
                       const std::function<Status(const VisitPair&)>& read_file) {
   const bool is_for_person = is_for_reading(invocation.command, STDOUT_FILENO);
-  const std::string flags = connection_flags(invocation.command);
+  const std::string flags = (options.includes_leased ? " --leased" : "") + connection_flags(invocation.command);
   PastSession session(invocation);
   if (Exit exit = session.open(); exit.code != cli::kExitOk) return exit;
   const client::KeySpan keys = client::KeySpan::of_prefix(options.prefix);
@@ -129,6 +130,7 @@ Exit import_and_prune(const Invocation& invocation, const PruneOptions& options,
 
   FileState file;
   const Status read = read_file([&](mvccpb::KeyValue pair) {
+    if (options.includes_leased) pair.clear_lease();
     if (pair.key().starts_with(options.prefix)) file.put(std::move(pair));
     return Status();
   });
@@ -157,6 +159,7 @@ Exit import_and_prune(const Invocation& invocation, const PruneOptions& options,
     const int64_t changed = options.write.dry_run ? 0 : static_cast<int64_t>(counts.restored + counts.removed);
     Exit exit = session.failure(status);
     if (changed > 0) exit.error += "; " + base::pluralize(changed, "key is", "keys are") + " changed already";
+    if (wire::etcd_errors::kCompacted.matches(status)) exit.error += "; run the command again";
     return exit;
   }
   if (const auto busy = static_cast<int64_t>(counts.skipped(SkipReason::kWrittenSince)); busy > 0) {
