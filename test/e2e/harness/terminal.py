@@ -16,7 +16,7 @@ class Terminal:
     def __init__(self, *command, columns=110, environment=None, **options):
         self.screen, device = os.openpty()
         termios.tcsetwinsize(device, (24, columns))
-        self.shown = b""
+        self.shown = bytearray()
         self.process = subprocess.Popen(command, env=harness.clean_environment(environment), start_new_session=True,
                                         **{"stdin": device, "stdout": device, "stderr": device, **options})
         os.close(device)
