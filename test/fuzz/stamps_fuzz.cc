@@ -7,6 +7,7 @@
 #include "base/verify.h"
 #include "mvcc/stamps/stamp_rows.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   const mvcc::StampRowBuilder rebuilt(bytes, UINT64_MAX);
