@@ -502,7 +502,7 @@ class UndoTest(ControlPlaneCase):
             done = self.etcd.ctl("undo", f"{first}-{last}", f"--prefix=/registry/{kind}")
             self.assertRegex(done.stdout, r"^Restored [12] keys?\.\n$")
         self.etcd.ctl("undo", f"{first}-{last}", "--deleted", "--leased")
-        self.part("kube-controller-manager", *LONG_LEADERSHIP)
+        self.part("kube-controller-manager", "--leader-elect=false")  # The lease of the first one has not expired.
         self.assertEqual(self.api.ask("GET", self.CORE)[1]["status"]["phase"], "Active")
         self.assertEqual(self.objects(), before)
         self.assertLessEqual(events, {event["metadata"]["uid"] for event in self.api.items(f"{self.CORE}/events")})
