@@ -223,15 +223,17 @@ class Restore(BackupCase):
             self.assertEqual(done.returncode, 1)
             self.assertIn("the last covered moment is 2", done.stderr)
             self.assertEqual(member.ctl("get", "a", "c").stdout, "a\n2\nb\n2\n")
-            # With the flag again, the backup gets these writes from the log, but not their times.
+            # With the flag again, the backup gets these writes from the log, without marks of when they were applied.
             unbacked = datetime.now(timezone.utc).isoformat()
             member.stop()
             member.flags.append(self.flag)
             member.start()
             wait_until_backed_up(member)
             self.assertEqual(self.restored_hash(), member.hash()[0])
-            done = member.ctl("restore", "--from", self.url, "--at", unbacked, "--prefix", "", check=False)
+            done = utl("snapshot", "restore", "--from", self.url, "--at", unbacked, "--output", self.dir / "unbacked.db")
             self.assertIn("it is unknown when the writes between", done.stderr)
+            # This one reads the writes' own times, unless the restart was slow. In neither case does it revert them.
+            member.ctl("restore", "--from", self.url, "--at", unbacked, "--prefix", "", check=False)
             self.assertEqual(member.ctl("get", "a", "c").stdout, "a\n2\nb\n2\n")
             done = member.ctl("restore", "--from", self.url, "--at", "2026-02-31T00:00:00Z", "--prefix", "", check=False)
             self.assertIn("--at is a time like", done.stderr)

@@ -16,7 +16,7 @@ class Mistakes(unittest.TestCase):
         """An unknown flag exits with 2 and an unknown argument with 1, as in etcd."""
         for word, code, hint in (("--data-dri", 2, "Did you mean --data-dir?"), ("crtl", 1, 'Did you mean "etcd ctl"?'),
                                  ("put", 1, 'Did you mean "etcd ctl put"?'), ("init", 1, 'Did you mean "etcd utl init"?'),
-                                 ("check", 1, 'Did you mean "etcd ctl check" or "etcd utl check"?'),
+                                 ("check", 1, 'Did you mean "etcd ctl check" or "etcd utl check" or "etcd server check"?'),
                                  ("save", 1, 'Did you mean "etcd snapshot save"?'),
                                  ("status", 1, 'Did you mean "etcd ctl doctor" or "etcd snapshot status"?'),
                                  ("docter", 1, 'Did you mean "etcd ctl doctor"?'), ("etcdctl", 1, 'Did you mean "etcd ctl"?'),
@@ -36,7 +36,7 @@ class Mistakes(unittest.TestCase):
         self.assertIn("--prev-kv", harness.run_server("help", "ctl", "del", "--endpoints=unix://none", "--", "k").stdout)
         self.assertEqual(harness.run_server("__complete", "--data-dir", "").stdout, ":0\n")  # The shell offers files.
         self.assertIn("complete -F __etcd_candidates etcd\n", harness.run_server("completion", "bash").stdout)
-        for line, expected in (("g", "gateway grpc-proxy"), ("server ", "start"), ("ctl member l", "list"),
+        for line, expected in (("g", "gateway grpc-proxy"), ("server ", "check start"), ("ctl member l", "list"),
                                ("--conf", "--config-file"),
                                ("snapshot s", "save status"), ("snapshot restore --data", "--data-dir"),
                                ("--name a --data", "--data-dir"), ("server start --data", "--data-dir"),

@@ -50,9 +50,11 @@ class Jobs(unittest.TestCase):
             return self.member.ctl("top", ROOT, *flags).stdout
 
         self.enable_auth()
-        users = wait_until("a user", lambda: json.loads(top_after_a_write("-w", "json"))["users"])
+        # The logins count for no user.
+        users = wait_until("a user", lambda: [
+            one for one in json.loads(top_after_a_write("-w", "json"))["users"] if one["name"]])
         self.assertEqual([(user["name"], user["reads"], user["writes"] > 0) for user in users], [("app", 0, True)])
-        wait_until("the table", lambda: re.search(r"USER \(ALL KEYS\)\n.* app\n", top_after_a_write()))
+        wait_until("the table", lambda: re.search(r"USER \(ALL KEYS\)\n(.*\n)?.* app\n", top_after_a_write()))
         self.assertIn("permission denied", self.member.ctl("top", APP, check=False).stderr)
 
     def test_put_refuses_an_extra_word_only_for_a_person(self):
