@@ -77,7 +77,8 @@ class PutWithTtl {
     question.set_id(lease);
     etcdserverpb::LeaseTimeToLiveResponse answer;
     const base::Status asked = call("/etcdserverpb.Lease/LeaseTimeToLive", question, answer, client::Retry::kRead);
-    return asked.ok() && answer.grantedttl() == ttl_s_ ? lease : 0;
+    // Go etcd lets a write use a lease that has expired, and deletes the key soon after.
+    return asked.ok() && answer.grantedttl() == ttl_s_ && answer.ttl() > 0 ? lease : 0;
   }
 
   bool renews(int64_t lease) {
