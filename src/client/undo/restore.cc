@@ -15,7 +15,7 @@ std::optional<KeyRevert> plan_restore(const mvccpb::KeyValue* now, mvccpb::KeyVa
                                       RevertObserver& observer) {
   const std::string& key = now != nullptr ? now->key() : old->key();
   const bool loses_lease =
-      request.includes_leased && now != nullptr && now->lease() != 0 && old != nullptr && old->lease() == 0;
+      request.includes_leased && now != nullptr && now->lease() != 0 && old != nullptr && old->lease() != now->lease();
   if (now != nullptr && old != nullptr && now->value() == old->value() && !loses_lease) {
     ++observer.counts.unchanged;
     return std::nullopt;

@@ -152,6 +152,12 @@ class Prune(Case):
         self.ctl("lease", "revoke", *self.leases())
         self.assertIn("app/same", self.keys())
 
+    def test_restore_takes_a_later_lease_from_an_equal_value(self):
+        self.ctl("put", "app/same", "1", "--ttl=5m")
+        self.ctl("put", "app/same", "1", "--ttl=6m")
+        self.ctl("restore", "--revision=3", "--prefix=app/", "--leased")
+        self.assertNotIn("lease", self.ctl("get", "app/same", "-w", "jsonl").stdout)
+
     def test_writes_that_race_with_it_stay(self):
         importing = self.background(*self.PRUNE)
         importing.stdin.write("\n" * 3_000_000)  # Once the pipe has taken this, the command is reading its input.
