@@ -60,13 +60,15 @@ Status check_logs(const Config& config, bool /*is_new*/) {
              : of_flag("audit-log-rotation-config-json", base::log::parse_rotation(audit.rotation_json).status());
 }
 
-Status check_data_folders(const Config& config, bool is_new) {
+Status check_data_folders(const Config& config, bool /*is_new*/) {
   std::error_code error;
   for (const auto& [flag, folder] : {std::pair("data-dir", config.data_dir), std::pair("wal-dir", config.wal_dir)}) {
     (void)std::filesystem::status(folder + "/.", error);
     if (!folder.empty() && error == std::errc::not_a_directory) return bad_input(flag, folder + " is not a directory");
   }
-  if (is_new || config.wal_dir.empty() || std::filesystem::exists(config.wal_dir, error)) return {};
+  const bool has_data = std::filesystem::exists(config.paths().store(), error) ||
+                        std::filesystem::exists(config.member_dir() + "/snap/db", error);
+  if (!has_data || config.wal_dir.empty() || std::filesystem::exists(config.wal_dir, error)) return {};
   return bad_input("wal-dir", std::format("there is no {}, though {} holds a member's data", config.wal_dir, config.data_dir));
 }
 

@@ -86,6 +86,8 @@ class Check(unittest.TestCase):
                 self.assertEqual(harness.run_server(*flags, cwd=self.folder).returncode, 1)
         self.assertIn("missing", self.refusal(environment={"ETCD_ROOT_PASSWORD_FILE": "missing"}))
         self.assertEqual(self.check("--backup-key-file=unused").returncode, 0)
+        (self.folder / "empty/member").mkdir(parents=True)
+        self.assertEqual(self.check("--data-dir=empty", "--wal-dir=new").returncode, 0)
 
     def test_it_writes_nothing(self):
         done = self.check(f"--log-outputs={self.folder}/etcd.log", f"--audit-log-outputs={self.folder}/audit.log", "--auto-tls",
