@@ -85,9 +85,9 @@ class Model:
         self.events += [(revision, key, None) for key in attached]
         self.leases.append(self.store.grant())
 
-    def choose(self, first, last):
+    def choose(self, first, last, has_stamps):
         rng, revisions = self.rng, set(range(first, last + 1))
-        kind = rng.choice(("range", "range", "list", "period"))
+        kind = rng.choice(("range", "range", "list", "period" if has_stamps else "list"))
         arguments = [f"{first}-{last}"]
         if kind == "list":
             revisions = {first, *(revision for revision in revisions if rng.random() < 0.6)}
@@ -95,7 +95,7 @@ class Model:
         if kind == "period":
             arguments = [f"--since={self.times[first - 1]}", f"--until={self.times[last]}"]
         is_one_revision = kind != "period" and len(revisions) == 1
-        if rng.random() < 0.4:
+        if rng.random() < 0.4 and has_stamps:
             revisions = {revision for revision in revisions if self.authors[revision] == "bob"}
             arguments.append("--by=bob")
         prefix, only_deleted, leased = rng.choice((self.prefix, f"{self.prefix}a/")), rng.random() < 0.2, rng.random() < 0.2
@@ -155,7 +155,7 @@ class Histories(unittest.TestCase):
         compacted = rng.randint(first - 1 if has_backup else model.began + 1, now) if has_backup or rng.random() < 0.4 else 0
         if compacted > max(model.began, 1):
             store.compact(compacted)
-        choice = model.choose(first, last)
+        choice = model.choose(first, last, has_stamps=self.program is None)
         command = ["undo", *choice.arguments, "-w", "json", "--user=root:root", f"--max-txn-ops={rng.choice((1, 3, 128))}"]
 
         if compacted >= first and not has_backup:
