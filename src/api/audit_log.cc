@@ -34,35 +34,14 @@ constexpr std::string_view kRangeMethod = "KV/Range", kWatchMethod = "Watch/Watc
 constexpr std::string_view kExpiryMethod = "Lease/LeaseExpire";
 
 // By default only refusals of these are logged. A method that is not listed counts as a write.
-constexpr auto kReadMethods = std::to_array<std::string_view>({"KV/Range",
-                                                               "KV/RangeStream",
-                                                               "Watch/Watch",
-                                                               "Lease/LeaseKeepAlive",
-                                                               "Lease/LeaseTimeToLive",
-                                                               "Lease/LeaseLeases",
-                                                               "Auth/AuthStatus",
-                                                               "Auth/UserGet",
-                                                               "Auth/UserList",
-                                                               "Auth/RoleGet",
-                                                               "Auth/RoleList",
-                                                               "Health/Check",
-                                                               "Health/List",
-                                                               "Health/Watch",
-                                                               "Cluster/MemberList",
-                                                               "Maintenance/Status",
-                                                               "Maintenance/Hash",
-                                                               "Maintenance/HashKV",
-                                                               "Election/Leader",
-                                                               "Election/Observe",
-                                                               "Browse/List",
-                                                               "Browse/History",
-                                                               "Browse/Members",
-                                                               "Browse/Usage",
-                                                               "Browse/Traffic",
-                                                               "Browse/Fitness",
-                                                               "Browse/Stamps",
-                                                               "Browse/FindTime",
-                                                               "Quota/List"});
+constexpr auto kReadMethods = std::to_array<std::string_view>(
+    {"KV/Range",           "KV/RangeStream",   "Watch/Watch",        "Lease/LeaseKeepAlive", "Lease/LeaseTimeToLive",
+     "Lease/LeaseLeases",  "Auth/AuthStatus",  "Auth/UserGet",       "Auth/UserList",        "Auth/RoleGet",
+     "Auth/RoleList",      "Health/Check",     "Health/List",        "Health/Watch",         "Cluster/MemberList",
+     "Maintenance/Status", "Maintenance/Hash", "Maintenance/HashKV", "Election/Leader",      "Election/Observe",
+     "Browse/List",        "Browse/History",   "Browse/Members",     "Browse/Usage",         "Browse/Traffic",
+     "Browse/Fitness",     "Browse/Stamps",    "Browse/FindTime",    "Browse/Clients",       "Browse/Leases",
+     "Quota/List"});
 constexpr auto kReadOnlyServices = std::to_array<std::string_view>({"Watch", "Browse", "Health"});
 // Names of lines that have no method in a .proto file of etcd's.
 constexpr auto kOtherMethods =

@@ -185,5 +185,15 @@ class Learner(unittest.TestCase):
             self.assertEqual({one["member"] for one in clients}, {voter.name, learner.name})
 
 
+class AuditLog(unittest.TestCase):
+    def test_the_lists_count_as_reads(self):
+        with harness.Member("--audit-log-outputs=stderr") as member:
+            member.ctl("clients")
+            run_on_terminal(harness.SERVER, "ctl", f"--endpoints={member.client_url}", "lease", "list")
+            member.ctl("put", "key", "v")
+            wait_until("the put is logged", lambda: "KV/Put" in member.log.text())
+            self.assertNotRegex(member.log.text(), "Browse/(Clients|Leases)")
+
+
 if __name__ == "__main__":
     harness.main(only_ours="Additional gRPC services")
