@@ -162,11 +162,7 @@ Exit import_and_prune(const Invocation& invocation, const PruneOptions& options,
     if (wire::etcd_errors::kCompacted.matches(status)) exit.error += "; run the command again";
     return exit;
   }
-  if (const auto busy = static_cast<int64_t>(counts.skipped(SkipReason::kWrittenSince)); busy > 0) {
-    return cli::fail(cli::kExitError, "a client has changed " + base::pluralize(busy, "key") +
-                                          " meanwhile; run the command again to overwrite that too");
-  }
-  return check_nothing_refused(counts);
+  return check_all_restored(counts);
 }
 
 }  // namespace ctl

@@ -5,7 +5,6 @@
 
 #include "backup/time_text.h"
 #include "base/json/writer.h"
-#include "base/text/plural.h"
 #include "base/text/trimmed.h"
 #include "modes/ctl/own_commands.h"
 #include "modes/ctl/print/readable.h"
@@ -144,12 +143,7 @@ Exit run_restore(const Invocation& invocation, RestoreOptions options) {
   if (!status.ok()) return revert_failure(session, status, options.dry_run ? client::RevertCounts() : counts);
   report_restore(session, request, counts, state->unix_ms, invocation.terminal.out);
   if (counts.total() == 0) warn_of_no_match(session, *state, options, invocation.terminal);
-  // Unlike an undo, a restore promises the old state of all keys.
-  if (const auto busy = static_cast<int64_t>(counts.skipped(SkipReason::kWrittenSince)); busy > 0) {
-    return fail(cli::kExitError, "a client has changed " + base::pluralize(busy, "key") +
-                                     " meanwhile; run the command again to overwrite that too");
-  }
-  return check_nothing_refused(counts);
+  return check_all_restored(counts);
 }
 
 }  // namespace

@@ -81,4 +81,11 @@ Exit check_nothing_refused(const client::RevertCounts& counts) {
   return refused == 0 ? Exit() : cli::fail(cli::kExitError, "the cluster refused to write " + base::pluralize(refused, "key"));
 }
 
+Exit check_all_restored(const client::RevertCounts& counts) {
+  const auto busy = static_cast<int64_t>(counts.skipped(SkipReason::kWrittenSince));
+  if (busy == 0) return check_nothing_refused(counts);
+  return cli::fail(cli::kExitError, "a client has changed " + base::pluralize(busy, "key") +
+                                        " meanwhile; run the command again to overwrite that too");
+}
+
 }  // namespace ctl

@@ -44,5 +44,7 @@ class RevertPrinter : public client::RevertObserver {
 std::string skip_line(std::string_view key, client::SkipReason reason, std::string_view leased);
 // An error if keys were skipped that the user has to write back in another way.
 Exit check_nothing_refused(const client::RevertCounts& counts);
+// Also an error if a client has written keys meanwhile: unlike an undo, a restore promises the state of all keys.
+Exit check_all_restored(const client::RevertCounts& counts);
 
 }  // namespace ctl
