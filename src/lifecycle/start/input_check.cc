@@ -48,7 +48,7 @@ Status check_outputs(std::string_view flag, const std::vector<std::string>& outp
 }
 
 // A log that is rotated gets its folder too.
-Status check_logs(const Config& config, bool /*is_new*/) {
+Status check_logs(const Config& config) {
   Status status = config.log.rotation ? Status() : check_outputs("log-outputs", config.log.outputs);
   cluster::AuditConfig audit = config.audit;
   for (auto* list : {&audit.outputs, &audit.methods}) std::erase(*list, "");
@@ -60,7 +60,7 @@ Status check_logs(const Config& config, bool /*is_new*/) {
              : of_flag("audit-log-rotation-config-json", base::log::parse_rotation(audit.rotation_json).status());
 }
 
-Status check_data_folders(const Config& config, bool /*is_new*/) {
+Status check_data_folders(const Config& config) {
   std::error_code error;
   for (const auto& [flag, folder] : {std::pair("data-dir", config.data_dir), std::pair("wal-dir", config.wal_dir)}) {
     (void)std::filesystem::status(folder + "/.", error);
@@ -72,7 +72,7 @@ Status check_data_folders(const Config& config, bool /*is_new*/) {
   return bad_input("wal-dir", std::format("there is no {}, though {} holds a member's data", config.wal_dir, config.data_dir));
 }
 
-Status check_certificate_files(const Config& original, bool /*is_new*/) {
+Status check_certificate_files(const Config& original) {
   Config config = original;
   const auto is_generated = [](const cluster::TlsConfig& tls) {
     return tls.auto_tls && tls.cert_file.empty() && tls.key_file.empty();
@@ -87,12 +87,11 @@ Status check_certificate_files(const Config& original, bool /*is_new*/) {
   return status.ok() ? cluster::open_tls(config, cluster::TlsSide::kClients).status() : status;
 }
 
-Status check_logins(const Config& config, bool is_new) {
-  const Status keys = of_flag("auth-token", member::Tokens::check_keys(config.auth_token));
-  return keys.ok() && is_new ? check_root_password(config) : keys;
+Status check_auth_token_files(const Config& config) {
+  return of_flag("auth-token", member::Tokens::check_keys(config.auth_token));
 }
 
-Status check_backup(const Config& config, bool /*is_new*/) {
+Status check_backup(const Config& config) {
   if (config.backup_url.empty()) return {};
   const Status url = backup::check_store_url(config.backup_url);
   return url.ok() && !config.backup_key_file.empty() ? backup::Keys::read(config.backup_key_file).status() : url;
@@ -101,10 +100,11 @@ Status check_backup(const Config& config, bool /*is_new*/) {
 }  // namespace
 
 Status check_inputs(const Config& config, bool is_new) {
-  for (const auto check : {check_logs, check_data_folders, check_certificate_files, check_logins, check_backup}) {
-    if (Status status = check(config, is_new); !status.ok()) return status;
+  for (const auto check : {check_logs, check_data_folders, check_certificate_files, check_auth_token_files}) {
+    if (Status status = check(config); !status.ok()) return status;
   }
-  return {};
+  const Status password = is_new ? check_root_password(config) : Status();
+  return password.ok() ? check_backup(config) : password;
 }
 
 }  // namespace lifecycle
