@@ -1,4 +1,4 @@
-// Browse/Clients and Browse/Leases: who is connected to this member, and who uses which lease through it. Owner: core loop.
+// Browse/Clients and Browse/Leases: this member's client connections, and the last client of each lease. Owner: core loop.
 #pragma once
 
 #include "api/services.h"

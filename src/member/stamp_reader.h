@@ -30,7 +30,7 @@ class StampReader {
 
   struct Search {
     int64_t unix_ms = 0;
-    int64_t now_ms = 0;               // by the clock of whoever chose the time; a later stamp is a conflict
+    int64_t now_ms = 0;               // by the caller's clock; a later stamp is a conflict
     int64_t oldest = 1, current = 1;  // the revisions to search
   };
   // A binary search. It steps over revisions without a time.

@@ -1,5 +1,5 @@
-// The open client connections of a member: who uses each, and how often. A call costs one lookup. Closed connections are
-// dropped at the end of a window. Owner: core loop.
+// The open client connections of a member, each with its user and call rate. A call costs one lookup. Closed connections
+// are dropped at the end of a window. Owner: core loop.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>

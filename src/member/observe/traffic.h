@@ -1,7 +1,7 @@
 // Counts client requests by folder or method and by user, and keeps the slowest calls, for `etcdctl top` and the console. It
 // counts only while a client polls, in windows of a few seconds; the last complete window is reported. Under heavy load one
-// call in sixteen is sampled. Memory is fixed: when the table fills up, new folders are counted under their parent, so totals
-// stay correct. Owner: core loop.
+// call in sixteen is sampled. When the table of folders fills up, new ones are counted under their parent, so totals stay
+// correct. Only the table of connections (client_table.h) has no fixed size. Owner: core loop.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The time and the author of a write: who sees them, where they last, and --at. undo_sets_test.py chooses changes by them."""
+"""The time and the author of a write: visibility, persistence and --at. undo_sets_test.py chooses changes by them."""
 
 import datetime
 import json

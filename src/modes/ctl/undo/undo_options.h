@@ -22,7 +22,7 @@ Exit list_revisions(PastSession& session, std::vector<client::KeySpan> keys, con
 
 // Reads the revisions in the arguments, --deleted, --by, --since and --until.
 Exit read_changes(const Invocation& invocation, const UndoOptions& options, client::ChangeSet& changes);
-// Gives a set without revisions those that may have its times and author. `err` is told what that leaves out.
+// For a set that names no revisions: sets the range to search for its period and author. Notes compacted ones on `err`.
 base::Status find_revisions(PastSession& session, const BackupFlags& flags, client::ChangeSet& changes, std::ostream& err);
 // Besides the chosen revisions, an undo needs all later ones, to see which keys were written since.
 base::Result<client::History*> history_from(PastSession& session, const client::KeySpan& readable, const BackupFlags& flags,
