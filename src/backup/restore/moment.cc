@@ -7,6 +7,7 @@
 #include "backup/restore/time_bounds.h"
 #include "backup/time_text.h"
 #include "base/bytes.h"
+#include "wire/stamp.h"
 
 namespace backup {
 namespace {
@@ -24,6 +25,13 @@ bool starts_by(const Span& span, const Moment& moment) {
 
 bool may_hold(const Span& span, const Moment& moment) {
   return starts_by(span, moment) && (!moment.revision || *moment.revision <= span.last_revision);
+}
+
+bool covers(const Span& span, const Moment& moment) {
+  if (!moment.unix_ms) return span.last_revision >= moment.revision;
+  // A write has the time of its arrival. It is applied later, so it may be in a chunk after the one that passes that time.
+  const bool may_lack_writes = span.last_revision < moment.stamps_up_to.value_or(0);
+  return span.end_ms >= *moment.unix_ms + (may_lack_writes ? wire::kClockToleranceMs : 0);
 }
 
 // The newest timeline that may hold the moment. Failing that, the one that best explains why there is none.
@@ -158,8 +166,7 @@ Status await_coverage(Archive& archive, const Moment& moment, const base::Clock&
     if (timeline == nullptr) return {};
     const Result<Span> span = read_span(archive, *timeline);
     if (!span.ok()) return span.status();
-    const bool is_covered = moment.unix_ms ? span->end_ms >= *moment.unix_ms : span->last_revision >= moment.revision;
-    if (is_covered || has_ended(*span, unix_ms(clock))) return {};
+    if (covers(*span, moment) || has_ended(*span, unix_ms(clock))) return {};
     asio::steady_timer(loop, kCoveragePoll).wait();
     Result<Cluster> listed = archive.list_cluster(cluster->id);
     if (!listed.ok()) return listed.status();

@@ -26,8 +26,9 @@ struct Moment {
   std::optional<TimelineId> timeline = {};
   // With a `revision` that the cluster is known to have reached: the store also keeps its history since this earlier one.
   std::optional<int64_t> history_from = {};
-  // With `unix_ms`: also the next writes whose own times are up to it, as the cluster's history would answer.
-  bool uses_stamps = false;
+  // With `unix_ms`: also the next writes whose own times are up to it, as the history of a cluster at this revision would
+  // answer. 0: the revision is unknown.
+  std::optional<int64_t> stamps_up_to = {};
 
   // Errors: kInvalidArgument, naming the flag.
   static base::Result<Moment> parse(const MomentFlags& flags, int64_t now_ms);

@@ -284,7 +284,7 @@ class Replay {
     if (!moment_.unix_ms || mark.unix_ms <= *moment_.unix_ms || mark.index <= certain_index_)
       return apply_all(entries, mark, chunk);
     const int64_t unix_ms = *moment_.unix_ms;
-    const size_t earlier = moment_.uses_stamps ? count_stamped_by(unix_ms, entries, mark) : 0;
+    const size_t earlier = moment_.stamps_up_to ? count_stamped_by(unix_ms, entries, mark) : 0;
     ended_ = earlier < entries.size() || earlier == 0 || mark.unix_ms > unix_ms + wire::kClockToleranceMs;
     if (ended_ && unix_ms > covered_ms_) next_mark_ = mark;
     if (!ended_) covered_ms_ = std::max(covered_ms_, unix_ms);

@@ -12,6 +12,7 @@ import harness
 from harness import auth_client, certificates, lagging_member, store_damage, wait_until
 from harness.backup_load import backup_lag
 from harness.etcdutl import utl
+from harness.faulty_disk import FaultyDisk
 from harness.key_store import KeyStore
 from harness.rest_client import Client
 from harness.stamps import authors, history, lines_of, moment, shifted_clock
@@ -247,6 +248,18 @@ class At(unittest.TestCase):
             moment()
             store.compact(store.put("key", "last"))
             self.assertEqual([value_at(member, "key", change["time"]) for change in changes], ["0", "1", "2", "3"])
+
+    def test_the_backup_is_awaited_for_a_write_that_was_applied_long_after_its_time(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        disk, url = FaultyDisk(folder), f"file://{folder}/backup"
+        with harness.Member(f"--backup-url={url}", environment=disk.environment) as member:
+            store = KeyStore(member)
+            wait_until("the backup has begun", lambda: backup_lag(member) == 0)
+            disk.slow_down(600)
+            store.put("key", "early")
+            store.put("key", "late")  # It arrives before the mark of the first, and is applied after that mark's chunk began.
+            self.assertEqual(value_at(member, "key", history(member, "key")[-1]["time"], f"--from={url}"), "late")
+            disk.slow_down()
 
     def test_spellings(self):
         with harness.Member() as member:

@@ -206,7 +206,7 @@ Result<PastState> PastSession::state_at(const KeySpan& readable, const BackupFla
   const int64_t now_ms = backup::unix_ms(connection_.clock);
   Result<backup::Moment> moment = backup::Moment::parse(flags.moment, now_ms);
   if (!moment.ok()) return moment.status();
-  moment->uses_stamps = true;
+  moment->stamps_up_to = member_.header().revision();
   std::string why_backup;
   if (flags.from.empty() && flags.cluster_id.empty() && !moment->timeline) {
     PastState state;
