@@ -2,9 +2,7 @@
 #include <algorithm>
 #include <memory>
 
-#include "auth/jwt.h"
 #include "backup/archive.h"
-#include "base/key_file.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "lifecycle/ports.h"
@@ -13,6 +11,7 @@
 #include "lifecycle/start/directory_claim.h"
 #include "lifecycle/start/standby.h"
 #include "lifecycle/start/steps.h"
+#include "member/access/tokens.h"
 #include "peer/handshake.h"
 #include "recovery/starter.h"
 #include "web/http_access.h"
@@ -54,23 +53,13 @@ BackupListing list_backup(const cluster::Config& config) {
   return listed;
 }
 
-Status check_token_keys(const std::string& auth_token) {
-  if (!auth_token.starts_with("jwt,")) return {};
-  const Result<auth::JwtOptions> options = auth::parse_jwt_options(auth_token);
-  if (!options.ok()) return options.status();
-  const auto read = [](const std::string& path) { return path.empty() ? std::string() : base::read_key_bytes(path); };
-  const Result<std::string> public_key = read(options->public_key_path), private_key = read(options->private_key_path);
-  if (!public_key.ok() || !private_key.ok()) return public_key.ok() ? private_key.status() : public_key.status();
-  return auth::Jwt::make(*options, *public_key, *private_key).status();
-}
-
 // What a member opens only once it has a log. One that joined and then failed on it would keep the seat of the only learner.
 Status check_files_before_joining(const cluster::Config& config) {
   if (!config.backup_url.empty()) {
     const auto archive = backup::Archive::open(config.backup_url, config.backup_key_file);
     if (!archive.ok()) return archive.status();
   }
-  if (const Status keys = check_token_keys(config.auth_token); !keys.ok()) return keys.with_context("--auth-token");
+  if (const Status keys = member::Tokens::check_keys(config.auth_token); !keys.ok()) return keys.with_context("--auth-token");
   const base::RealClock clock;
   base::metrics::Registry unexposed;
   return Audit::open(config.audit, base::log::SideLog::kQueueBytesMax, clock, unexposed).status();
