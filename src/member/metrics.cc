@@ -78,6 +78,8 @@ constexpr Method kMethods[] = {
     {kBrowse, "Traffic", kUnary},
     {kBrowse, "Stamps", kUnary},
     {kBrowse, "FindTime", kUnary},
+    {kBrowse, "Clients", kUnary},
+    {kBrowse, "Leases", kUnary},
     {kQuota, "Set", kUnary},
     {kQuota, "List", kUnary},
     {kQuota, "Remove", kUnary},
