@@ -157,13 +157,12 @@ bool add_revoked(X509_CRL* list, const std::string& serial, ASN1_TIME* when) {
 Result<KeyPair> create_certificate(const CertificateRequest& request, const KeyPair* authority) {
   const Result<ParsedPair> signer = authority != nullptr ? parse_pair(*authority) : Result<ParsedPair>(ParsedPair());
   if (!signer.ok()) return signer.status();
-  // Browsers do not support P-521, and Java reads only PKCS #8 keys.
-  const bool like_go = request.kind == CertificateRequest::Kind::kAutoTls;
-  const Key key(EVP_EC_gen(like_go ? "P-521" : "P-256"));
+  const Key key(EVP_EC_gen("P-256"));  // Go etcd's --auto-tls takes P-521, which Chromium does not support.
   if (key == nullptr) return openssl_failed("ecdsa: key generation");
   Result<std::string> text = certify(key.get(), request, *signer);
   if (!text.ok()) return text.status();
   const Bio key_text(BIO_new(BIO_s_mem()));
+  const bool like_go = request.kind == CertificateRequest::Kind::kAutoTls;  // Java reads only PKCS #8 keys.
   const auto write_key = like_go ? PEM_write_bio_PrivateKey_traditional : PEM_write_bio_PrivateKey;
   if (write_key(key_text.get(), key.get(), nullptr, nullptr, 0, nullptr, nullptr) != 1) return openssl_failed("pem: encoding");
   return KeyPair{std::move(*text), text_of(key_text.get())};
