@@ -1,6 +1,7 @@
 #include "member/activity/recorder.h"
 
 #include <algorithm>
+#include <format>
 #include <limits>
 #include <memory>
 #include <numeric>
@@ -26,6 +27,7 @@ namespace {
 constexpr base::Duration kSampleSpanMin = std::chrono::seconds(1);
 constexpr base::Duration kSampleSpanMax = 2 * ActivityLog::kSampleInterval;
 constexpr base::Duration kProcessMeasurementLead = std::chrono::seconds(1);  // before the sample ends
+constexpr base::Duration kPauseReportedMin = std::chrono::seconds(3);        // The peers' streams may have timed out.
 constexpr std::string_view kMethodsWithFailures[] = {"/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put",
                                                      "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
                                                      "/etcdserverpb.Lease/LeaseGrant"};
@@ -72,6 +74,7 @@ void ActivityRecorder::start() {
 
 void ActivityRecorder::on_ready() {
   view_ = current_view();
+  viewed_at_ = now();
   // The first leader counts as an election.
   ClusterView before = *view_;
   before.leader = base::kNoNode;
@@ -122,8 +125,22 @@ void ActivityRecorder::record_repairs() {
   }
 }
 
+// After this process has been frozen, the peers seem lost, although they were there all the time.
+void ActivityRecorder::record_own_pause(const ClusterView& before) {
+  const base::Instant began = std::exchange(viewed_at_, now());
+  if (now() - began < kPauseReportedMin) return;
+  const auto seconds = std::chrono::round<std::chrono::seconds>(now() - began);
+  const std::string text = std::format("{} did not run for {} s", parts_.config.name, seconds.count());
+  base::log::notice(text);
+  activity_.add(began, {historypb::Event::CONNECTION, text, ""});
+  for (const auto& [id, member] : before.members) {
+    if (!member.is_lost) ever_reached_.erase(id);
+  }
+}
+
 void ActivityRecorder::record_changes() {
   if (!view_) return;
+  record_own_pause(*view_);
   ClusterView view = current_view();
   for (ActivityLog::Event& event : events_between(*view_, view)) {
     base::log::notice(event.text);
@@ -137,7 +154,8 @@ ClusterView ActivityRecorder::current_view() {
   if (view.leader == base::kNoNode && view_) view.term = view_->term;
   const peer::Transport* const peers = parts_.environment.peers;
   for (const auto& [id, member] : parts_.membership.members()) {
-    const bool is_reached = id == parts_.consensus.id() || (peers != nullptr && peers->reaches(id));
+    // The kernel keeps the streams of a frozen member open, and only its silence shows.
+    const bool is_reached = id == parts_.consensus.id() || (peers != nullptr && peers->reaches(id) && peers->is_linked(id));
     if (is_reached) ever_reached_.insert(id);
     view.members[id] = {member.name, member.is_learner, !is_reached && ever_reached_.contains(id)};
   }

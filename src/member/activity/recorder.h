@@ -71,6 +71,7 @@ class ActivityRecorder {
   base::Instant now() const;
   void poll();
   void record_repairs();
+  void record_own_pause(const ClusterView& before);
   void record_changes();
   ClusterView current_view();
   void measure_process();
@@ -84,6 +85,7 @@ class ActivityRecorder {
   bool is_running_ = false;
   Reading last_;
   std::optional<ClusterView> view_;  // nullopt: not ready yet
+  base::Instant viewed_at_{};
   std::set<base::NodeId> ever_reached_;
   uint64_t repairs_recorded_ = 0;
 
