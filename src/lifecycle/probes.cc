@@ -12,6 +12,7 @@
 #include "lifecycle/runtime.h"
 #include "lifecycle/start/standby.h"
 #include "net/spawn.h"
+#include "net/tls/browser_hello.h"
 #include "net/tls/probe_hello.h"
 #include "net/tls/tls.h"
 #include "net/tls/tls_policy.h"
@@ -31,11 +32,10 @@ std::string peek(const net::Socket& socket) {
   return {bytes.data(), size > 0 ? static_cast<size_t>(size) : 0};
 }
 
-bool is_probe_request(std::string_view line) {
-  constexpr std::string_view kMethod = "GET ";
-  const size_t end = line.starts_with(kMethod) ? line.find(' ', kMethod.size()) : std::string_view::npos;
-  if (end == std::string_view::npos) return false;
-  return web::is_probe(web::parse_target(line.substr(kMethod.size(), end - kMethod.size())).path);
+// The path in the first line of a request; empty if the bytes are none.
+std::string requested_path(std::string_view sent) {
+  const size_t begin = sent.find(' '), end = begin == std::string_view::npos ? begin : sent.find(' ', begin + 1);
+  return end == std::string_view::npos ? std::string() : web::parse_target(sent.substr(begin + 1, end - begin - 1)).path;
 }
 
 bool has_hung_up(const net::Socket& socket) {
@@ -48,10 +48,11 @@ bool has_hung_up(const net::Socket& socket) {
 // One thread with its server. Its ports are added before start().
 class Probes::Responder {
  public:
-  Responder(const cluster::Config& config, web::Outage outage) : outage_(std::move(outage)) {
-    server_.set_http_handler([this, &config](const std::shared_ptr<rpc::HttpCall>& call) {
-      rpc::HttpResponse response = web::answer_during_outage(config, outage_, call->request());
-      response.closes = !held_ports_.empty();  // The next request may be one that waits for the member.
+  Responder(const cluster::Config& config, web::Outage outage) : config_(config), outage_(std::move(outage)) {
+    server_.set_http_handler([this](const std::shared_ptr<rpc::HttpCall>& call) {
+      rpc::HttpResponse response = web::answer_during_outage(config_, outage_, call->request());
+      // The next request may be one that waits for the member. The console's never do, and it has many.
+      response.closes = !held_ports_.empty() && !call->request().target.starts_with(web::kConsoleRoot);
       call->finish(std::move(response));
     });
   }
@@ -82,10 +83,12 @@ class Probes::Responder {
     std::list<Held> held;  // limited by the descriptors that the listener leaves to clients
   };
   asio::awaitable<void> accept(HeldPort* port);
+  bool is_answered(std::string_view request) const;
   void answer_held_probes();
   asio::awaitable<void> close();
 
   Runtime runtime_;  // first: everything below uses it
+  const cluster::Config& config_;
   web::Outage outage_;
   rpc::Server server_{runtime_.home(), {}, runtime_.clock(), rpc::ServerOptions()};
   std::list<HeldPort> held_ports_;
@@ -130,6 +133,11 @@ asio::awaitable<void> Probes::Responder::accept(HeldPort* port) {
   }
 }
 
+bool Probes::Responder::is_answered(std::string_view request) const {
+  const std::string path = requested_path(request);
+  return (request.starts_with("GET ") && web::is_probe(path)) || (config_.enable_console && web::is_for_console(path, request));
+}
+
 void Probes::Responder::answer_held_probes() {
   if (is_closing_) return;
   const base::Instant now = runtime_.clock().now();
@@ -137,11 +145,14 @@ void Probes::Responder::answer_held_probes() {
     for (Held& held : port.held) {
       net::Socket& socket = held.connection.socket;
       const std::string sent = now - held.since >= kProbeHoldTime ? peek(socket) : std::string();
-      const bool is_tls_probe = port.tls != nullptr && net::is_probe_hello(sent);
-      if (is_tls_probe || (port.clear_text && is_probe_request(sent))) {
+      const bool is_tls_browser = port.tls != nullptr && config_.enable_console && net::is_browser_hello(sent);
+      const bool is_tls = is_tls_browser || (port.tls != nullptr && net::is_probe_hello(sent));
+      if (is_tls || (port.clear_text && is_answered(sent))) {
         std::unique_ptr<net::Stream> stream = net::make_socket_stream(runtime_.home(), socket.release(), held.connection.peer);
-        if (is_tls_probe) stream = net::make_tls_server(std::move(stream), port.tls->current());
-        server_.serve(std::move(stream), port.options);
+        if (is_tls) stream = net::make_tls_server(std::move(stream), port.tls->current());
+        rpc::ServerOptions options = port.options;
+        options.serve_http2 = is_tls_browser;
+        server_.serve(std::move(stream), std::move(options));
       } else if (port.held.size() > kHeldBeforeCleanup && has_hung_up(socket)) {
         socket.close();
       }

@@ -2,8 +2,8 @@
 // until the member is ready, and from its closing until it is ready again. It has threads of its own, because opening and
 // importing a store block the core loop. The answers are those of web/pages.h. Owner: core loop.
 //
-// A TLS session cannot be passed on, so a held TLS connection is answered only if its ClientHello shows a probe, as doctor's
-// does.
+// The console loads too, and shows the reason. A TLS session cannot be passed on, so a held TLS connection is answered only if
+// its ClientHello shows a probe, as doctor's does, or a browser.
 #pragma once
 
 #include <memory>
@@ -22,7 +22,7 @@ class Probes {
   // What the client ports do meanwhile.
   enum class Clients {
     kRefuse,  // they refuse connections
-    kHold,    // connections wait for the member, as in etcd; only probes are answered
+    kHold,    // connections wait for the member, as in etcd; only probes and the console are answered
     kReject,  // HTTP/1.1 is answered, and gRPC clients cannot connect, so that they move on
   };
 

@@ -54,16 +54,13 @@ const PageFile* find_console_file(std::string_view path) {
   return find_page_file(path == kConsoleRoot ? "index.html" : path.substr(kConsoleRoot.size()));
 }
 
-void serve_console_file(rpc::HttpCall& call, const PageFile& file) {
-  const rpc::HttpRequest& request = call.request();
-  rpc::Metadata headers;
-  add_console_headers(headers);
-  if (request.method != "GET" && request.method != "HEAD") {
-    return finish_with(call, headers, method_not_allowed("GET, HEAD"));
-  }
+rpc::HttpResponse console_file_response(const rpc::HttpRequest& request, const PageFile& file) {
+  const bool is_read = request.method == "GET" || request.method == "HEAD";
+  rpc::HttpResponse response = is_read ? rpc::HttpResponse() : method_not_allowed("GET, HEAD");
+  add_console_headers(response.headers);
+  if (!is_read) return response;
   // Browsers revalidate on each load; the body is sent only if the file has changed.
   const std::string etag = '"' + base::hex(base::crc32c(file.text)) + '"';
-  rpc::HttpResponse response;
   response.headers.add("ETag", etag);
   response.headers.add("Cache-Control", "no-cache");
   if (request.headers.find("if-none-match") == etag) {
@@ -72,7 +69,7 @@ void serve_console_file(rpc::HttpCall& call, const PageFile& file) {
     response.headers.add("Content-Type", std::string(file.type));
     response.body = file.text;
   }
-  finish_with(call, headers, std::move(response));
+  return response;
 }
 
 }  // namespace web

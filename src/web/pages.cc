@@ -124,9 +124,21 @@ Status run_local_check(const member::Components& parts, Check::Kind kind) {
 
 bool is_probe(std::string_view path) { return path == "/health" || is_under(path, "/livez") || is_under(path, "/readyz"); }
 
+// Only browsers ask for HTML; scripts keep getting etcd's 404 for the root.
+bool is_for_console(std::string_view path, std::string_view accepted) {
+  return is_under(path, "/ui") || (path == "/" && accepted.contains("text/html"));
+}
+
 HttpResponse answer_during_outage(const cluster::Config& config, const Outage& outage, const rpc::HttpRequest& request) {
   const std::string path = parse_target(request.target).path;
   if (is_under(path, "/livez")) return with_body("text/plain; charset=utf-8", "ok\n");
+  if (config.enable_console && is_for_console(path, request.headers.find("accept"))) {
+    if (!path.starts_with(kConsoleRoot)) return redirect("GET", std::string(kConsoleRoot));
+    if (const PageFile* file = find_console_file(path)) return console_file_response(request, *file);
+    HttpResponse refusal = plain_error(503, outage.reason);
+    refusal.headers.add("Retry-After", "2");  // By this the page tells the refusal from an error of its call.
+    return refusal;
+  }
   if (path == "/metrics" && outage.repairs) {
     member::Metrics metrics(config);
     metrics.repairing.set(1);
@@ -255,7 +267,7 @@ void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> c
   const std::string& path = exchange.target.path;
   // The console's files hold no data. With them, the page can show why its calls are refused.
   if (port == Port::kClient && site.console != nullptr) {
-    if (const PageFile* file = find_console_file(path)) return serve_console_file(*exchange.call, *file);
+    if (const PageFile* file = find_console_file(path)) return exchange.finish(console_file_response(request, *file));
   }
   if (port != Port::kPeer && !admit_browser(port, exchange)) return;
   if (port == Port::kClient) return serve_client(site, std::move(exchange));
@@ -307,9 +319,7 @@ void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
     if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
     return health_monitor_->serve_report([exchange](HttpResponse response) { exchange.finish(std::move(response)); });
   }
-  // Only browsers ask for HTML; scripts keep getting etcd's 404.
-  if (path == "/" && site.console != nullptr && exchange.is_get() &&
-      exchange.call->request().headers.find("accept").find("text/html") != std::string_view::npos) {
+  if (site.console != nullptr && exchange.is_get() && is_for_console(path, exchange.call->request().headers.find("accept"))) {
     return exchange.finish(redirect("GET", std::string(kConsoleRoot)));
   }
   if (path.starts_with("/debug/")) return serve_debug(std::move(exchange));

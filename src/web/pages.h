@@ -42,6 +42,8 @@ enum class Port { kClient, kMetrics, kPeer };
 
 // /livez, /readyz, their single checks, and /health.
 bool is_probe(std::string_view path);
+// /ui and below, or the root if `accepted`, the Accept header, shows a browser.
+bool is_for_console(std::string_view path, std::string_view accepted);
 
 // Why no member serves a port. Probes need no login, so a reason should name no file.
 struct Outage {
@@ -49,7 +51,8 @@ struct Outage {
   // Set while the store awaits its repair: the number of earlier repairs. /metrics then shows the repair.
   std::optional<uint64_t> repairs;
 };
-// /livez passes, because a restart would only make the outage longer. All else is 503 with the reason. Any thread.
+// /livez passes, because a restart would only make the outage longer, and the console's files are served. All else is 503 with
+// the reason. Any thread.
 rpc::HttpResponse answer_during_outage(const cluster::Config& config, const Outage& outage, const rpc::HttpRequest& request);
 
 class Pages {
