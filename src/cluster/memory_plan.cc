@@ -29,6 +29,7 @@ constexpr auto kMemoryShares = std::to_array<MemoryShare>({
     {&MemoryPlan::watch_catch_up,     64,   2,   16, 2},  // half as much again for previous values, and for new events
     {&MemoryPlan::watch_pages,        32,   2,   88, 1},
     {&MemoryPlan::sorted_values,     128,   1,   32, 3},  // three sorts at a time
+    {&MemoryPlan::undo_keys,          32,   2,   32, 0},  // rare and brief, so it lives on what the other rows leave unused
     {&MemoryPlan::audit_queue,        64,   1,   32, 1},
     {&MemoryPlan::value_cache,        16,   4,  256, 1},
     {&MemoryPlan::block_cache,        64,   1,   16, 1},

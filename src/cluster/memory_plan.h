@@ -18,6 +18,7 @@ struct MemoryPlan {
   uint64_t watch_catch_up = 0;  // events that one catch-up encodes at a time
   uint64_t watch_pages = 0;     // events of revisions that are too long for one piece
   uint64_t sorted_values = 0;   // kept by one sort by value
+  uint64_t undo_keys = 0;       // held by one undo of the console
   uint64_t audit_queue = 0;
   // --- the store
   uint64_t value_cache = 0;

@@ -8,6 +8,7 @@
 #include <memory>
 #include <string_view>
 
+#include "cluster/memory_plan.h"
 #include "member/components.h"
 #include "rpc/server.h"
 #include "web/activity_pages.h"
@@ -23,7 +24,7 @@ inline constexpr std::string_view kConsoleRoot = "/ui/";
 
 // The static file at a request's path; null if there is none.
 const PageFile* find_console_file(std::string_view path);
-void serve_console_file(rpc::HttpCall& call, const PageFile& file);
+rpc::HttpResponse console_file_response(const rpc::HttpRequest& request, const PageFile& file);
 
 class Console {
  public:
@@ -34,7 +35,10 @@ class Console {
         services_(services),
         activity_(activity),
         parts_(parts),
-        undo_({.home = home, .services = services, .access = parts.access}),
+        undo_({.home = home,
+               .services = services,
+               .access = parts.access,
+               .window_bytes = cluster::plan_memory(parts.config).undo_keys}),
         transfer_{.home = home, .services = services, .components = parts, .body_bytes_max = body_bytes_max},
         downloads_(transfer_) {}
   // Answers a request for any other path below /ui/; `headers` are added to every response.

@@ -11,7 +11,9 @@
 #include "net/spawn.h"
 #include "net/timer_wait.h"
 #include "net/wake.h"
+#include "wire/codec.h"
 #include "wire/etcd_errors.h"
+#include "wire/reader.h"
 #include "wire/stamp.h"
 
 namespace client {
@@ -46,10 +48,40 @@ TxnRequest probe_request(const KeySpan& readable, int64_t revision) {
   return request;
 }
 
-KeyEvent key_event_of(const mvccpb::Event& event) {
-  const mvccpb::KeyValue& pair = event.kv();
-  const KeyEvent::Kind kind = KeyEvent::kind_of(event.type() == mvccpb::Event::DELETE, pair.version());
-  return {pair.key(), pair.mod_revision(), kind, pair.version(), pair.value()};
+constexpr int kWatchMessageDepth = 4;
+
+bool read_key_event(wire::Reader& in, KeyEvent& out) {
+  wire::KeyValue pair;
+  bool is_delete = false;
+  for (uint32_t tag = 0; in.next(&tag);) {
+    if (tag == wire::varint_tag(mvccpb::Event::kTypeFieldNumber)) {
+      is_delete = in.take_varint() == mvccpb::Event::DELETE;
+    } else if (tag != wire::bytes_tag(mvccpb::Event::kKvFieldNumber)) {
+      in.skip(tag);
+    } else if (!wire::parse(in.take_bytes(), pair)) {
+      in.fail();
+    }
+  }
+  out = {pair.key, pair.mod_revision, KeyEvent::kind_of(is_delete, pair.version), pair.version, pair.value};
+  return in.ok();
+}
+
+// The events are views of `message`, and `head` gets the other fields. As protobuf's objects, the events of short keys would
+// take ten times the message's size.
+bool read_watch_response(std::string_view message, etcdserverpb::WatchResponse& head, std::vector<KeyEvent>& events) {
+  std::string others;
+  events.clear();
+  wire::Reader in(message, kWatchMessageDepth);
+  size_t begin = 0;
+  for (uint32_t tag = 0; in.next(&tag); begin = message.size() - in.left()) {
+    if (tag == wire::bytes_tag(etcdserverpb::WatchResponse::kEventsFieldNumber)) {
+      in.take_message([&events](wire::Reader& event) { return read_key_event(event, events.emplace_back()); });
+      continue;
+    }
+    in.skip(tag);
+    others += message.substr(begin, message.size() - in.left() - begin);
+  }
+  return in.ok() && head.ParseFromString(others);
 }
 
 Status cancel_status(const etcdserverpb::WatchResponse& response) {
@@ -170,12 +202,11 @@ asio::awaitable<void> LiveHistory::poll_progress(Watch& watch) {
 }
 
 // One for each revision of the response, up to `last`.
-asio::awaitable<Result<stamppb::StampsResponse>> LiveHistory::stamps_of(const etcdserverpb::WatchResponse& response,
-                                                                        int64_t last) {
+asio::awaitable<Result<stamppb::StampsResponse>> LiveHistory::stamps_of(std::span<const KeyEvent> events, int64_t last) {
   std::vector<KeyAt> keys;
-  for (const mvccpb::Event& event : response.events()) {
-    const int64_t revision = event.kv().mod_revision();
-    if (revision <= last && (keys.empty() || keys.back().revision != revision)) keys.push_back({event.kv().key(), revision});
+  for (const KeyEvent& event : events) {
+    const bool is_new = keys.empty() || keys.back().revision != event.revision;
+    if (event.revision <= last && is_new) keys.push_back({event.key, event.revision});
   }
   const int64_t first = keys.empty() ? INT64_MAX : keys.front().revision;
   Result<stamppb::StampsResponse> found = co_await read_stamps(*this, std::move(keys));
@@ -188,11 +219,12 @@ asio::awaitable<Status> LiveHistory::receive(Watch& watch, const EventQuery& que
   const int64_t last = query.last;
   size_t repeated = next.visited;
   etcdserverpb::WatchResponse response;
+  std::vector<KeyEvent> events;
   for (;;) {
     Result<std::optional<std::string>> message = co_await watch.opened.stream->read();
     if (!message.ok()) co_return message.status();
     if (!message->has_value()) co_return Status(Code::kUnavailable, "the member has ended the watch of the history");
-    if (!response.ParseFromString(**message)) co_return Status(Code::kInternal, "malformed watch response");
+    if (!read_watch_response(**message, response, events)) co_return Status(Code::kInternal, "malformed watch response");
     watch.silence = base::Duration(0);
     watch.is_created = true;
     if (response.canceled() || response.compact_revision() != 0) {
@@ -200,13 +232,13 @@ asio::awaitable<Status> LiveHistory::receive(Watch& watch, const EventQuery& que
       co_return cancel_status(response);
     }
     Result<stamppb::StampsResponse> stamps = stamppb::StampsResponse();
-    if (query.with_stamps) stamps = co_await stamps_of(response, last);
+    if (query.with_stamps) stamps = co_await stamps_of(events, last);
     if (!stamps.ok()) co_return stamps.status();
-    int64_t reached = is_progress(response) && watch.opened.distrust.ok() ? response.header().revision() : 0;
+    int64_t reached = events.empty() && is_progress(response) && watch.opened.distrust.ok() ? response.header().revision() : 0;
     int stamp = -1;
-    for (const mvccpb::Event& event : response.events()) {
-      if (event.kv().mod_revision() != reached) ++stamp;
-      reached = event.kv().mod_revision();
+    for (KeyEvent& change : events) {
+      if (change.revision != reached) ++stamp;
+      reached = change.revision;
       if (reached > last) co_return Status();
       if (reached != next.revision) {
         next = {reached, 0};
@@ -216,7 +248,6 @@ asio::awaitable<Status> LiveHistory::receive(Watch& watch, const EventQuery& que
         continue;
       }
       ++next.visited;
-      KeyEvent change = key_event_of(event);
       if (query.with_stamps) change.stamp = &stamps->stamps(stamp);
       if (Status visited = visit(change); !visited.ok()) co_return visited;
     }

@@ -106,7 +106,7 @@ class LiveHistory final : public History {
   asio::awaitable<base::Status> watch_once(const EventQuery& query, Position& next, const Visit& visit);
   static asio::awaitable<void> poll_progress(Watch& watch);
   asio::awaitable<base::Status> receive(Watch& watch, const EventQuery& query, Position& next, const Visit& visit);
-  asio::awaitable<base::Result<stamppb::StampsResponse>> stamps_of(const etcdserverpb::WatchResponse& response, int64_t last);
+  asio::awaitable<base::Result<stamppb::StampsResponse>> stamps_of(std::span<const KeyEvent> events, int64_t last);
 
   ClusterApi& cluster_;
   int64_t compacted_ = 1;  // as the last cancelled watch reported it

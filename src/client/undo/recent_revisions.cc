@@ -1,10 +1,13 @@
 #include "client/undo/recent_revisions.h"
 
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <functional>
 #include <map>
 #include <utility>
 
+#include "client/stamp_text.h"
 #include "wire/etcd_errors.h"
 
 namespace client {
@@ -18,30 +21,62 @@ constexpr int64_t kSearchGrowth = 8;
 
 using Summaries = std::map<int64_t, RevisionSummary>;
 
-// Keeps only the `limit` newest revisions.
-Status summarize(Summaries& summaries, size_t limit, const KeyEvent& event) {
-  const auto [at, is_new] = summaries.try_emplace(event.revision);
-  RevisionSummary& summary = at->second;
-  summary.revision = event.revision;
-  std::string& prefix = summary.common_prefix;
-  if (is_new) prefix = summary.first_key = event.key;
-  if (!event.key.starts_with(prefix)) prefix.erase(std::ranges::mismatch(prefix, event.key).in1, prefix.end());
-  summary.sample.add(event.key);
-  using enum KeyEvent::Kind;
-  ++(event.kind == kDeleted ? summary.deleted : event.kind == kChanged ? summary.changed : summary.created);
-  if (summaries.size() > limit) summaries.erase(summaries.begin());
-  return {};
-}
+// Keeps only the `limit` newest revisions that match the search.
+class Summarizer {
+ public:
+  Summarizer(const std::string& search, size_t limit) : search_(absl::AsciiStrToLower(search)), limit_(limit) {}
+
+  Status add(const KeyEvent& event) {
+    if (!summaries_.contains(event.revision)) {
+      settle();
+      unmatched_ = event.revision;
+    }
+    RevisionSummary& summary = summaries_[event.revision];
+    std::string& prefix = summary.common_prefix;
+    if (std::exchange(summary.revision, event.revision) == 0) prefix = summary.first_key = event.key;
+    if (!event.key.starts_with(prefix)) prefix.erase(std::ranges::mismatch(prefix, event.key).in1, prefix.end());
+    if (unmatched_ == event.revision && (matches(event.key) || matches(author_text(*event.stamp)))) {
+      unmatched_ = 0;
+      // The key that was searched for must be among the names.
+      if (summary.sample.names.size() == KeySample::kNamesMax) summary.sample.names.pop_back();
+    }
+    summary.sample.add(event.key);
+    using enum KeyEvent::Kind;
+    ++(event.kind == kDeleted ? summary.deleted : event.kind == kChanged ? summary.changed : summary.created);
+    return {};
+  }
+
+  Summaries take() {
+    settle();
+    return std::move(summaries_);
+  }
+
+ private:
+  bool matches(std::string_view text) const {
+    return search_.empty() || absl::AsciiStrToLower(std::string(text)).contains(search_);
+  }
+
+  void settle() {
+    summaries_.erase(std::exchange(unmatched_, 0));
+    if (summaries_.size() > limit_) summaries_.erase(summaries_.begin());
+  }
+
+  const std::string search_;
+  const size_t limit_;
+  Summaries summaries_;
+  int64_t unmatched_ = 0;  // the revision that was begun last, until one of its events matches
+};
 
 asio::awaitable<Result<Summaries>> summarize_revisions(History& history, const RevisionQuery& query, int64_t first,
                                                        int64_t last, size_t limit) {
-  Summaries summaries;
-  const History::Visit visit = std::bind_front(summarize, std::ref(summaries), limit);
+  Summarizer summarizer(query.search, limit);
+  const History::Visit visit = std::bind_front(&Summarizer::add, &summarizer);
   for (const KeySpan& keys : query.keys) {
-    EventQuery events{keys, first, last, query.only_deletes};
+    EventQuery events{keys, first, last, query.only_deletes, /*with_stamps=*/!query.search.empty()};
     const Status status = co_await history.events(std::move(events), visit);
     if (!status.ok()) co_return status;
   }
+  Summaries summaries = summarizer.take();
   if (!query.with_stamps) co_return summaries;
   std::vector<KeyAt> keys;
   for (const auto& [revision, summary] : summaries) keys.push_back({summary.first_key, revision});

@@ -22,6 +22,7 @@ struct RevisionQuery {
   size_t limit = 20;   // at least 1
   int64_t after = 0;   // only higher revisions, for a caller that polls
   bool with_stamps = false;
+  std::string search = {};  // only revisions with this in a key or in their author, ignoring ASCII case
 };
 
 struct RevisionSummary {

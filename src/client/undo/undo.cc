@@ -1,4 +1,4 @@
-// An undo works on one window of keys at a time: the lowest touched keys that fit in kWindowBytesMax.
+// An undo works on one window of keys at a time: the lowest touched keys that fit in `window_bytes`.
 //
 //   revision   first-1 | first ... last | ... checked | ... our transactions
 //                        1. which keys    2. deletes    3. writes that compare; 4. deletes again
@@ -26,7 +26,6 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kWindowBytesMax = 32 << 20;
 constexpr size_t kWindowEntryBytes = 144;  // besides the key
 constexpr size_t kKnownLeasesMax = 10'000;
 
@@ -152,7 +151,7 @@ class UndoWindow {
       touched.was_deleted = false;
     }
     touched.was_deleted = touched.was_deleted || revision == 0;
-    while (bytes_ > kWindowBytesMax && touched_.size() > 1) {
+    while (bytes_ > request_.window_bytes && touched_.size() > 1) {
       is_full_ = true;
       keys_.end = std::move(touched_.extract(std::prev(touched_.end())).key());
       bytes_ -= keys_.end.size() + kWindowEntryBytes;

@@ -20,6 +20,7 @@ struct UndoRequest {
   bool spares_deleted_leased = false;  // such keys may be locks that were released on purpose
   bool drops_ended_leases = false;     // a key whose lease has ended is written without one, instead of being skipped
   bool announces = false;              // on_planned() is wanted, which costs a read of each key; a dry run implies it
+  size_t window_bytes = 32 << 20;      // of the keys that are held at a time
   WriteOptions write;
 };
 

@@ -14,6 +14,7 @@
 #include "mvcc/request.h"
 #include "net/spawn.h"
 #include "net/timer_wait.h"
+#include "net/wake.h"
 #include "web/gateway.h"
 #include "web/rest/rest.h"
 #include "web/rest/rest_request.h"
@@ -33,7 +34,7 @@ enum class UndoRoute : uint8_t { kDeletions, kPreview, kApply };
 
 struct UndoQuery {
   UndoRoute route = UndoRoute::kDeletions;
-  std::string prefix;
+  std::string prefix, search;
   int64_t after = 0, before = 0, revision = 0, leased = 0;
 };
 
@@ -49,6 +50,7 @@ Result<UndoQuery> read_undo_query(UndoRoute route, const Target& target) {
   UndoQuery query;
   query.route = route;
   query.prefix = target.value("prefix");
+  query.search = target.value("search");
   for (const auto& [name, field] : {std::pair{"after", &query.after},
                                     {"before", &query.before},
                                     {"revision", &query.revision},
@@ -81,7 +83,8 @@ class UndoPages::Run {
         cluster_(parts_.home, parts_.services, std::move(caller),
                  [this] { return query_.route == UndoRoute::kApply || !call_->closed(); }),
         report_({.is_wanted = [this] { return !call_->closed(); }, .may_write = std::bind_front(&Run::may_write, this)}),
-        progress_timer_(parts_.home) {}
+        progress_timer_(parts_.home),
+        turn_(parts_.home) {}
 
   static asio::awaitable<void> serve(std::shared_ptr<Run> self) {
     const Status admitted = co_await self->admit();
@@ -92,7 +95,8 @@ class UndoPages::Run {
     self->call_->begin(200, std::move(self->headers_));
     net::spawn(self->parts_.home.get_executor(), "undo progress", send_progress(self));
     std::string report = co_await self->work();
-    --self->running_;
+    self->running_.remove(self.get());
+    if (!self->running_.empty()) self->running_.front()->turn_.notify();
     self->is_done_ = true;
     self->progress_timer_.cancel();
     (void)co_await self->call_->write(std::move(report));
@@ -135,8 +139,8 @@ class UndoPages::Run {
     if (!user.ok()) co_return explain(user.status());
     user_ = std::move(*user);
     if (Status found = find_readable_keys(); !found.ok()) co_return found;
-    if (running_ >= (is_list() ? kListsMax : kUndosMax)) co_return member::errors::too_many_requests();
-    ++running_;
+    if (running_.size() >= (is_list() ? kListsMax : kUndosMax)) co_return member::errors::too_many_requests();
+    running_.push_back(this);
     co_return Status();
   }
 
@@ -160,11 +164,14 @@ class UndoPages::Run {
   }
 
   asio::awaitable<Status> list_deletions(base::JsonWriter& json) {
+    if (running_.front() != this) co_await turn_.wait();
     client::RevisionQuery query;
     query.keys = std::move(keys_);
     query.only_deletes = true;
     query.before = query_.before;
     query.after = query_.after;
+    query.with_stamps = true;
+    query.search = query_.search;
     client::LiveHistory history(cluster_);
     const Result<client::RecentRevisions> recent = co_await client::recent_revisions(history, std::move(query));
     if (recent.ok()) write_deletions(*recent, json);
@@ -181,6 +188,7 @@ class UndoPages::Run {
     request.changes.set_revisions({{query_.revision, query_.revision}});
     request.keys = std::move(keys_);
     request.drops_ended_leases = query_.leased != 0;
+    request.window_bytes = parts_.window_bytes;
     request.write.dry_run = query_.route == UndoRoute::kPreview;
     co_return co_await client::undo(cluster_, history, std::move(request), report_);
   }
@@ -198,10 +206,11 @@ class UndoPages::Run {
   const std::shared_ptr<rpc::HttpCall> call_;
   rpc::Metadata headers_;
   const UndoQuery query_;
-  size_t& running_;  // requests of this kind
+  std::list<Run*>& running_;  // requests of this kind
   LocalCluster cluster_;
   UndoReport report_;
   asio::steady_timer progress_timer_;
+  net::Wake turn_;
   std::string user_;
   std::vector<client::KeySpan> keys_;
   bool covers_all_ = false, is_done_ = false;

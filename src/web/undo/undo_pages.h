@@ -1,6 +1,7 @@
 // The console's routes to client/undo. They cover the keys that the caller may read. Owner: core loop.
 //
-//   GET  /ui/undo/deletions?prefix=&after=&before=   the latest revisions between the two that deleted keys with the prefix
+//   GET  /ui/undo/deletions?prefix=&after=&before=   the latest revisions between the two that deleted keys with the prefix;
+//                                                    `search=` selects those with the text in a key or in their author
 //   GET  /ui/undo/preview?revision=&prefix=&leased=  what the undo would do
 //   POST /ui/undo/apply?revision=&prefix=&leased=    the undo; `leased=1` as in `etcdctl undo --leased`
 //
@@ -10,6 +11,7 @@
 #pragma once
 
 #include <asio.hpp>
+#include <list>
 #include <memory>
 #include <string_view>
 
@@ -26,7 +28,7 @@ namespace web {
 class UndoPages {
  public:
   static constexpr std::string_view kRoot = "undo/";  // below the console's
-  // In progress at once; further requests get 429. An undo or its preview may hold about 70 MB, and a list a few.
+  // Admitted at once; further requests get 429. The lists take turns, because each holds several MB of events.
   static constexpr size_t kUndosMax = 2, kListsMax = 8;
 
   // These outlive the work on the loop.
@@ -34,6 +36,7 @@ class UndoPages {
     asio::io_context& home;
     rpc::LocalCalls& services;
     member::Access& access;
+    size_t window_bytes;  // see client::UndoRequest
   };
   explicit UndoPages(const Parts& parts) : parts_(parts) {}
 
@@ -44,7 +47,7 @@ class UndoPages {
   class Run;
 
   const Parts parts_;
-  size_t undos_ = 0, lists_ = 0;
+  std::list<Run*> undos_, lists_;  // in the order of their admission
 };
 
 }  // namespace web

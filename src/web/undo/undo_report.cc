@@ -50,6 +50,10 @@ void write_deletions(const client::RecentRevisions& recent, base::JsonWriter& js
   for (const client::RevisionSummary& summary : recent.revisions) {
     json.begin_object().field("revision", summary.revision);
     write_key_sample("keys", summary.sample, json);
+    // As the gateway prints it, so that the page has one form.
+    json.key("stamp").begin_object().field("unix_ms", summary.stamp.unix_ms());
+    json.field("kind", stamppb::Stamp::Kind_Name(summary.stamp.kind())).key("author").base64(summary.stamp.author());
+    json.end_object();
     json.end_object();
   }
   json.end_array();

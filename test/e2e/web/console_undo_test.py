@@ -1,14 +1,18 @@
 #!/usr/bin/env python3
 """The routes below /ui/undo/. The rules of an undo are in ctl/undo_test.py, and its pages in browser/undo_test.py."""
 
+import concurrent.futures
 import json
+import re
 import signal
 import unittest
 import urllib.parse
+from pathlib import Path
 
 import harness
 from harness import auth_client, wait_until
 from harness.key_store import KeyStore, delete_of, plain, put_of
+from harness.memory_limit import LIMIT
 
 CONSOLE = {"X-Etcd-Console": "1"}
 APP = {f"/app/{number:03}": f"value {number}" for number in range(301)}
@@ -106,6 +110,30 @@ class UndoRoutes(unittest.TestCase):
         self.assertEqual((compacted["deletions"], compacted["compacted"]), ([], rest))
         for route in ("preview", "apply"):
             self.assertIn("has been compacted", self.report(route, revision=rest)["error"])
+
+    def test_a_search_selects_whole_revisions_by_a_key_or_by_the_author(self):
+        self.start()
+        self.store.put_all(APP | {"/lock": "v"})
+        mistake = self.store.delete_prefix("/app/")
+        root = auth_client.enable(self.member)
+        routine = KeyStore(self.member, root).delete("/lock")
+        self.assertEqual(self.deletions(root, search="APP/300"), [(mistake, 301, [*list(APP)[:4], "/app/300"])])
+        self.assertEqual(self.deletions(root, search="root"), [(routine, 1, ["/lock"])])
+        self.assertEqual(self.deletions(root, search="nothing"), [])
+
+    def test_all_that_is_admitted_at_once_fits_in_a_small_memory_limit(self):
+        self.start(f"--memory-limit-bytes={LIMIT}", "--max-txn-ops=5000")
+        keys = 150_000
+        self.store.put_all({f"/many/{number:06}": "v" for number in range(keys)}, per_txn=5000)
+        mistake = self.store.delete_prefix("/many/")
+        self.member.restart()
+        with concurrent.futures.ThreadPoolExecutor(10) as pool:
+            lists = [pool.submit(self.deletions) for _ in range(8)]
+            previews = [pool.submit(self.report, "preview", revision=mistake) for _ in range(2)]
+        self.assertEqual([one.result()[0][1] for one in lists], [keys] * 8)
+        self.assertEqual([one.result()["create"]["count"] for one in previews], [keys] * 2)
+        peak_kib = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.member.process.pid}/status").read_text())[1])
+        self.assertLess(peak_kib << 10, LIMIT)
 
     def test_odd_requests_are_refused(self):
         self.start()
