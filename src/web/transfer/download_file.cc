@@ -19,6 +19,10 @@ using base::Code;
 using base::Result;
 using base::Status;
 
+bool lacks_quorum(const Status& status) {
+  return status.code() == Code::kUnavailable || status == member::errors::learner_unsupported();
+}
+
 // Reads the keys twice: to measure, and to send.
 class ExportFile final : public DownloadFile {
  public:
@@ -42,7 +46,7 @@ class ExportFile final : public DownloadFile {
     if (!has_more_) co_return lines;
     etcdserverpb::RangeResponse page;
     Status status = co_await read_page(page);
-    if (!request_.serializable() && (status.code() == Code::kUnavailable || status == member::errors::learner_unsupported())) {
+    if (!request_.serializable() && lacks_quorum(status)) {
       is_local_ = true;
       request_.set_serializable(true);
       status = co_await read_page(page);
@@ -84,13 +88,11 @@ class ExportFile final : public DownloadFile {
 
 class SnapshotFile final : public DownloadFile {
  public:
-  explicit SnapshotFile(const UserCalls& calls)
-      : calls_(calls), stream_(calls.open("/etcdserverpb.Maintenance/Snapshot", /*needs_leader=*/false)) {
-    stream_->send_one("");
-  }
+  explicit SnapshotFile(const UserCalls& calls) : calls_(calls) {}
 
   // While the service measures the store, its messages have no bytes. The digest is not among those that remain.
   asio::awaitable<Result<bool>> measure() override {
+    if (stream_ == nullptr) co_await open();
     etcdserverpb::SnapshotResponse response;
     const Result<bool> has_message = co_await receive(response);
     if (!has_message.ok()) co_return has_message.status();
@@ -113,9 +115,25 @@ class SnapshotFile final : public DownloadFile {
     co_return std::move(*response.mutable_blob());
   }
 
-  void cancel() override { stream_->cancel(Status(Code::kCancelled, "context canceled")); }
+  void cancel() override {
+    is_canceled_ = true;
+    if (stream_ != nullptr) stream_->cancel(Status(Code::kCancelled, "context canceled"));
+  }
 
  private:
+  // A snapshot is the member's own copy. It has all acknowledged writes only after a linearizable read.
+  asio::awaitable<void> open() {
+    etcdserverpb::MemberListRequest request;
+    request.set_linearizable(true);
+    etcdserverpb::MemberListResponse response;
+    const Status read =
+        co_await calls_.call("/etcdserverpb.Cluster/MemberList", request.SerializeAsString(), SIZE_MAX, response);
+    is_local_ = lacks_quorum(read);
+    stream_ = calls_.open("/etcdserverpb.Maintenance/Snapshot", /*needs_leader=*/false);
+    stream_->send_one("");
+    if (is_canceled_) cancel();
+  }
+
   // False at the end of the stream.
   asio::awaitable<Result<bool>> receive(etcdserverpb::SnapshotResponse& response) {
     const std::optional<std::string> message = co_await stream_->receive();
@@ -125,7 +143,8 @@ class SnapshotFile final : public DownloadFile {
   }
 
   const UserCalls calls_;
-  const std::shared_ptr<rpc::LocalStream> stream_;
+  std::shared_ptr<rpc::LocalStream> stream_;  // null until the first step
+  bool is_canceled_ = false;
   std::string first_;  // the bytes that came with the size
 };
 

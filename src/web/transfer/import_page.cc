@@ -32,13 +32,24 @@ constexpr size_t kImportBatchLinesMax = 128;  // the default of --max-txn-ops
 constexpr size_t kImportNamesMax = 5;         // of each effect
 
 // What an import does with a record.
-enum class ImportEffect : uint8_t { kNew, kOverwritten, kUnreadable, kUnchanged, kLeased, kOutside };
-constexpr std::array kImportEffectNames = {"new", "overwritten", "unreadable", "unchanged", "leased", "outside"};
+enum class ImportEffect : uint8_t {
+  kNew,
+  kOverwritten,
+  kMadePermanent,
+  kUnreadable,
+  kUnchanged,
+  kWrittenSince,
+  kLeased,
+  kOutside
+};
+constexpr std::array kImportEffectNames = {"new",       "overwritten",   "made_permanent", "unreadable",
+                                           "unchanged", "written_since", "leased",         "outside"};
 
 struct ImportQuery {
   std::string prefix;
   client::RecordEncoding encoding = client::RecordEncoding::kUnknown;
   uint64_t line = 1;
+  int64_t checked_at = 0;  // a key with a later revision is left alone; 0: none is
   bool with_leased = false, writes = false, is_last = false;
 };
 
@@ -49,9 +60,12 @@ Result<ImportQuery> read_import_query(const Target& target) {
   if (!encoding) return Status(Code::kInvalidArgument, "encoding must be text or base64");
   const Result<int64_t> line = read_number(target, "line", 1);
   if (!line.ok()) return line.status();
+  const Result<int64_t> checked_at = read_number(target, "checked_at", 0);
+  if (!checked_at.ok()) return checked_at.status();
   return ImportQuery{.prefix = *prefix,
                      .encoding = *encoding,
                      .line = static_cast<uint64_t>(*line),
+                     .checked_at = *checked_at,
                      .with_leased = target.value("leased") == "true",
                      .writes = target.value("write") == "true",
                      .is_last = target.value("last") == "true"};
@@ -66,6 +80,7 @@ struct ImportLines {
   };
   std::vector<Record> selected, left_out;  // No key is selected twice.
   size_t lines = 0, bytes = 0;
+  bool has_raced = false;  // a key was written after it was compared, so the transaction had no effect
 };
 
 class PieceImport {
@@ -95,7 +110,7 @@ class PieceImport {
         continue;
       }
       if (!status.ok()) co_return status;
-      advance(*batch);
+      if (!batch->has_raced) advance(*batch);
       ++batches;
     }
     if (line_ == query_.line && rest_.size() >= parts_.body_bytes_max) {
@@ -117,7 +132,11 @@ class PieceImport {
       json.key(kImportEffectNames[i]).begin_object();
       json.field("count", tallies_[i].count).key("names").array(tallies_[i].names_base64).end_object();
     }
-    json.end_object();
+    json.end_object().field("revision", revision_).key("selected").begin_array();
+    for (const Selected& one : selected_) {
+      json.begin_array().value(one.line).base64(one.key).value(kImportEffectNames[static_cast<size_t>(one.effect)]).end_array();
+    }
+    json.end_array();
     if (!status.ok()) json.field("error", status.text());
     return json.end_object().take();
   }
@@ -126,6 +145,11 @@ class PieceImport {
   struct Tally {
     uint64_t count = 0;
     std::vector<std::string> names_base64;
+  };
+  struct Selected {
+    uint64_t line;
+    std::string key;
+    ImportEffect effect;
   };
 
   // The next lines; none if the piece has no further whole one.
@@ -169,10 +193,18 @@ class PieceImport {
     return parts_.components.access.check_keys(caller, right, {key, ""}).ok();
   }
 
-  static bool needs_put(const ImportLines::Record& record) { return record.effect != ImportEffect::kUnchanged; }
+  static bool needs_put(const ImportLines::Record& record) {
+    return record.effect != ImportEffect::kUnchanged && record.effect != ImportEffect::kWrittenSince;
+  }
+
+  ImportEffect effect_on(const mvccpb::KeyValue& stored, const mvccpb::KeyValue& pair) const {
+    if (client::is_imported_already(pair, stored)) return ImportEffect::kUnchanged;
+    if (query_.checked_at != 0 && stored.mod_revision() > query_.checked_at) return ImportEffect::kWrittenSince;
+    return stored.lease() != 0 ? ImportEffect::kMadePermanent : ImportEffect::kOverwritten;
+  }
 
   // Finds the keys that exist, and fails if the user may not write one that needs it.
-  asio::awaitable<Status> compare(ImportLines& batch) const {
+  asio::awaitable<Status> compare(ImportLines& batch) {
     etcdserverpb::TxnRequest request;
     std::vector<ImportLines::Record*> asked;
     for (ImportLines::Record& record : batch.selected) {
@@ -183,11 +215,10 @@ class PieceImport {
     etcdserverpb::TxnResponse response;
     const Status status = co_await transact(request, response);
     if (!status.ok()) co_return status;
+    if (revision_ == 0) revision_ = response.header().revision();
     for (size_t i = 0; i < asked.size(); ++i) {
       const auto& found = response.responses(static_cast<int>(i)).response_range().kvs();
-      if (found.empty()) continue;
-      const bool is_same = client::is_imported_already(asked[i]->pair, found[0]);
-      asked[i]->effect = is_same ? ImportEffect::kUnchanged : ImportEffect::kOverwritten;
+      if (!found.empty()) asked[i]->effect = effect_on(found[0], asked[i]->pair);
     }
     for (const ImportLines::Record& record : batch.selected) {
       if (!needs_put(record) || may(auth::Right::kWrite, record.pair.key())) continue;
@@ -196,16 +227,24 @@ class PieceImport {
     co_return Status();
   }
 
-  asio::awaitable<Status> write(const ImportLines& batch) const {
+  asio::awaitable<Status> write(ImportLines& batch) const {
     etcdserverpb::TxnRequest request;
     for (const ImportLines::Record& record : batch.selected) {
       if (!needs_put(record)) continue;
       etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
       put.set_key(record.pair.key());
       put.set_value(record.pair.value());
+      if (query_.checked_at == 0 || record.effect == ImportEffect::kUnreadable) continue;
+      etcdserverpb::Compare& guard = *request.add_compare();
+      guard.set_key(record.pair.key());
+      guard.set_target(etcdserverpb::Compare::MOD);
+      guard.set_result(etcdserverpb::Compare::LESS);
+      guard.set_mod_revision(std::min(query_.checked_at, INT64_MAX - 1) + 1);
     }
     etcdserverpb::TxnResponse response;
-    co_return co_await transact(request, response);
+    const Status status = co_await transact(request, response);
+    batch.has_raced = request.compare_size() > 0 && !response.succeeded();
+    co_return status;
   }
 
   asio::awaitable<Status> transact(const etcdserverpb::TxnRequest& request, etcdserverpb::TxnResponse& response) const {
@@ -215,12 +254,15 @@ class PieceImport {
     }
     const size_t bytes_max = transfer_read_bytes_max(request.success_size());
     const Status status = co_await calls_.call("/etcdserverpb.KV/Txn", request.SerializeAsString(), bytes_max, response);
-    if (!status.ok() || response.responses_size() == request.success_size()) co_return status;
+    if (!status.ok() || !response.succeeded() || response.responses_size() == request.success_size()) co_return status;
     co_return Status(Code::kInternal, "the response to a transaction has the wrong number of results");
   }
 
   void advance(const ImportLines& batch) {
-    for (const ImportLines::Record& record : batch.selected) count(record);
+    for (const ImportLines::Record& record : batch.selected) {
+      count(record);
+      if (!query_.writes) selected_.push_back({record.line, record.pair.key(), record.effect});
+    }
     for (const ImportLines::Record& record : batch.left_out) count(record);
     rest_.remove_prefix(batch.bytes);
     line_ += batch.lines;
@@ -242,6 +284,8 @@ class PieceImport {
   size_t lines_max_ = kImportBatchLinesMax;  // lowered when a transaction or its response is too large
   size_t last_batch_bytes_ = 0;
   std::array<Tally, kImportEffectNames.size()> tallies_;
+  std::vector<Selected> selected_;  // of a check
+  int64_t revision_ = 0;            // of the first read
 };
 
 asio::awaitable<void> import_piece(TransferParts parts, std::shared_ptr<rpc::HttpCall> call, rpc::LocalCaller caller,

@@ -4,10 +4,12 @@
 //
 //   body      the file from the start of a line on, cut anywhere
 //   query     prefix (base64), encoding, line (the number of the first), and the switches leased, write and last (the body
-//             reaches the end of the file)
+//             reaches the end of the file); checked_at: keys that were written after this revision are left alone
 //   response  {"bytes": how many were done, "line": the number of the next, "next_bytes": how many to send from there,
-//              "keys": {"new": {"count": 2, "names": [some, in base64]}, ...}, "error": why it stopped, if it did}
+//              "keys": {"new": {"count": 2, "names": [some, in base64]}, ...}, "error": why it stopped, if it did,
+//              "revision": of its first read, "selected": [[line, key, effect], ...] for the records that a check compared}
 //
+// The counts are of lines. By `selected`, the page finds the keys that a file repeats, and blanks their earlier lines.
 // The counts are valid with an error too. They leave out the transaction that failed, whose outcome may be unknown.
 #pragma once
 

@@ -3,6 +3,7 @@
 
 import base64
 import collections
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -15,6 +16,7 @@ from pathlib import Path
 import harness
 from harness import wait_until
 from harness.auth_client import User, enable, text
+from harness.key_store import KeyStore
 
 CONSOLE = {"X-Etcd-Console": "1"}
 RECORDS = '{"key":"f/a","value":"größe"}\n{"key":"f/b","value_base64":"AP8="}\n'
@@ -135,11 +137,22 @@ class Import(Case):
             self.member.ctl("put", *arguments)
         data = lines_of((key, "v") for key in ("f/same", "f/other", "f/expiring", "g", *(f"f/{n}" for n in range(1000))))
         data += b'{"key":"f/leased","value":"v","lease":"1f"}'
-        counts = {"new": 1000, "overwritten": 2, "unchanged": 1, "outside": 1, "leased": 1}
+        counts = {"new": 1000, "overwritten": 1, "made_permanent": 1, "unchanged": 1, "outside": 1, "leased": 1}
         self.assertEqual(self.page.send_file(data, "f/"), (counts, None))
         self.assertEqual(self.page.send_file(data, "f/", write="true"), (counts, None))
         self.assertEqual(self.page.send_file(data, "f/", leased="true"), ({"new": 1, "unchanged": 1003, "outside": 1}, None))
         self.assertEqual(self.page.send_file(data + b"\n\n[", "f/")[1][:11], "line 1007: ")
+
+    def test_no_write_after_the_check_is_overwritten_even_if_it_races(self):
+        keys = [f"f/{number}" for number in range(1500)]
+        checked_at = KeyStore(self.member).put("other")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            theirs = pool.submit(lambda store: [store.put(key, "theirs") for key in keys[::5]], KeyStore(self.member))
+            counts, error = self.page.send_file(lines_of((key, "file") for key in keys), write="true", checked_at=checked_at)
+            theirs.result()
+        self.assertEqual((sum(counts.values()), error), (len(keys), None))
+        stored = KeyStore(self.member).values("f/")
+        self.assertEqual(stored, dict.fromkeys(keys, "file") | dict.fromkeys(keys[::5], "theirs"))
 
     def test_large_values(self):
         large = lines_of((f"f/{n}", "x" * 1_500_000) for n in range(2))
