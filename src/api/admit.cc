@@ -20,10 +20,6 @@
 
 namespace api {
 
-bool refuses_as_learner(const cluster::Config& config, const member::Consensus& consensus) {
-  return consensus.is_learner() && !config.is_auto();
-}
-
 base::Status admit(std::string_view kind, const Components& parts, const rpc::CallContext& context, OnLearner on_learner) {
   if (parts.consensus.stopping()) return member::errors::stopped();
   if (parts.membership.cluster_version().empty()) return member::errors::not_capable();

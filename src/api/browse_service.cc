@@ -16,6 +16,8 @@
 #include "base/text/prefix.h"
 #include "base/text/utf8.h"
 #include "browse.pb.h"
+#include "cluster/membership.h"
+#include "member/alarms.h"
 #include "member/leases.h"
 #include "member/observe/state_report.h"
 #include "member/observe/traffic.h"
@@ -421,6 +423,8 @@ void finish_members(const Components& parts, const member::Caller& caller, bool 
   response.set_auth_enabled(parts.access.enabled());
   response.set_user(caller.who.user);
   response.set_is_root(is_root);
+  response.set_has_leader(parts.consensus.leader() != base::kNoNode);
+  response.set_has_space(!parts.alarms.any(member::AlarmType::kNoSpace));
   // A string field must be UTF-8, which a path need not be.
   if (const cluster::Config& config = parts.config; is_root && base::valid_utf8(config.backup_url + config.backup_key_file)) {
     response.set_backup_url(config.backup_url);
@@ -429,13 +433,25 @@ void finish_members(const Components& parts, const member::Caller& caller, bool 
   call.finish(response.SerializeAsString());
 }
 
+// The members' names and addresses, with which the console names the others while this one fails.
+browsepb::MembersResponse known_members(const Components& parts) {
+  browsepb::MembersResponse response;
+  for (const auto& [id, listed] : parts.membership.members()) {
+    member::fill_member(listed, response.add_members()->mutable_member());
+  }
+  return response;
+}
+
 // Uses only local state to check permissions, so that it works without a quorum.
 void answer_members(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   browsepb::MembersRequest request;
   if (!read_request(call, &request)) return;
   const Status root = parts.access.enabled() ? parts.access.check_admin(caller) : Status();
-  if (request.caller_only()) return finish_members(parts, caller, root.ok(), {}, call);
-  if (Status known = parts.access.check_user(caller); !known.ok()) return call.finish(std::move(known));
+  const Status known = parts.access.check_user(caller);
+  if (request.caller_only()) {
+    return finish_members(parts, caller, root.ok(), known.ok() ? known_members(parts) : browsepb::MembersResponse(), call);
+  }
+  if (!known.ok()) return call.finish(known);
   if (request.compare_data() && !root.ok()) return call.finish(root);
   auto done = [&parts, caller, is_root = root.ok(), call = std::move(call)](std::vector<browsepb::MemberState> states) mutable {
     if (parts.consensus.stopping()) return call.finish(member::errors::stopped());
@@ -445,6 +461,7 @@ void answer_members(const Components& parts, member::Caller caller, rpc::UnaryCa
         state.clear_full_quotas();
         state.clear_open_ports();
         state.clear_heaviest_clients();
+        state.clear_clients();
         state.clear_client_certificates();
       }
     }

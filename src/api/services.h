@@ -21,10 +21,6 @@ namespace api {
 
 enum class OnLearner : uint8_t { kRefused, kServed };
 
-// As in etcd, a learner refuses most calls. One with `auto` serves them as a follower does: it is about to promote itself, and
-// usually replaces a member that clients list. Many of them would not try another endpoint after this error.
-bool refuses_as_learner(const cluster::Config& config, const member::Consensus& consensus);
-
 // What a caller must have while authentication is on.
 enum class Needs : uint8_t {
   kNothing,

@@ -95,4 +95,8 @@ struct Components {
   std::function<std::string()> metrics_text;
 };
 
+// As in etcd, a learner refuses most calls. One with `auto` serves them as a follower does: it is about to promote itself, and
+// usually replaces a member that clients list. Many of them would not try another endpoint after this error.
+bool refuses_as_learner(const cluster::Config& config, const Consensus& consensus);
+
 }  // namespace member

@@ -371,4 +371,8 @@ WatchSession::Parts watch_session_parts(const Node& node) {
           .consensus = all.consensus};
 }
 
+bool refuses_as_learner(const cluster::Config& config, const Consensus& consensus) {
+  return consensus.is_learner() && !config.is_auto();
+}
+
 }  // namespace member

@@ -17,6 +17,8 @@ namespace {
 constexpr auto kAssessmentIntervalMin = std::chrono::seconds(2);
 constexpr size_t kReportsWaitingMax = 64;
 
+bool refuses_logins(const member::Components& parts) { return member::refuses_as_learner(parts.config, parts.consensus); }
+
 // Keeps what explains a missing leader; drops addresses, versions, sizes, certificates and error texts.
 browsepb::MemberState connectivity_of(const browsepb::MemberState& state) {
   browsepb::MemberState out;
@@ -63,7 +65,7 @@ void HealthMonitor::on_scrape() {
 
 void HealthMonitor::serve_report(std::function<void(rpc::HttpResponse)> respond) {
   if (parts_.consensus.stopping()) return respond(plain_error(503, "the member is stopping"));
-  if (parts_.access.enabled() && parts_.consensus.leader() != base::kNoNode) {
+  if (parts_.access.enabled() && parts_.consensus.leader() != base::kNoNode && !refuses_logins(parts_)) {
     return respond(plain_error(401, "authentication is on: log in and use /v3/browse/members"));
   }
   if (waiting_.size() >= kReportsWaitingMax) return respond(plain_error(429, "too many health reports are pending"));
@@ -100,7 +102,12 @@ void HealthMonitor::publish(std::vector<browsepb::MemberState> states) {
   }
   if (waiting.empty()) return;
   if (parts_.access.enabled()) {
-    for (browsepb::MemberState& state : states) state = connectivity_of(state);
+    for (browsepb::MemberState& state : states) {
+      const etcdserverpb::Member listed = state.member();
+      state = connectivity_of(state);
+      // The console of a learner sends the user to a voter.
+      if (refuses_logins(parts_) && !listed.islearner()) *state.mutable_member()->mutable_clienturls() = listed.clienturls();
+    }
     report = member::make_members_response(parts_, std::move(states));
     report.mutable_header()->clear_revision();
     report.set_auth_enabled(true);

@@ -70,6 +70,7 @@ std::vector<clientspb::Client> ClientTable::list(const WatchLoads& loads) const 
     out.set_calls_per_minute(static_cast<uint64_t>(60 * client.calls_per_second));
     // An event may be in both figures.
     out.set_queued_bytes(std::max<uint64_t>(load.queued_bytes, account->bytes(rpc::Use::kUnsent) + account->unread_bytes()));
+    out.set_weight(1000 * (out.watches() + out.leases()) + 1000 * out.calls_per_minute() / 60 + out.queued_bytes());
   }
   return all;
 }

@@ -121,6 +121,9 @@ constexpr const char* kFreeSpaceAdvice =
     "if nothing is left to undo, `etcdctl compact now` discards the history, whose size `etcdctl du` shows; if that is not "
     "enough, delete keys and compact again, or raise --quota-backend-bytes on all members: see recovery.md#free-space in the "
     "manual";
+constexpr const char* kFreeSpaceConsoleAdvice =
+    "if nothing is left to undo, Compact discards the history, whose size Space by folder shows; if that is not enough, delete "
+    "keys and compact again, or raise --quota-backend-bytes on all members: see recovery.md#free-space in the manual";
 constexpr const char* kFreeLeasesAdvice =
     "a compaction frees no lease. Stop the client that `etcd ctl lease list` names, then revoke its leases: see "
     "on-call.md#leases-fill-the-store in the manual";
@@ -236,7 +239,7 @@ class Assessment {
   }
 
  private:
-  void add(std::string_view check, std::string where, std::string what, std::string advice) {
+  void add(std::string_view check, std::string where, std::string what, std::string advice, std::string console_advice = {}) {
     const HealthCheck* known = std::ranges::find(kHealthChecks, check, &HealthCheck::name);
     VERIFY(known != std::end(kHealthChecks));
     const bool is_critical = known->severity == Severity::kCritical, is_note = known->severity == Severity::kNote;
@@ -248,6 +251,7 @@ class Assessment {
     finding.set_where(std::move(where));
     finding.set_what(std::move(what));
     finding.set_advice(std::move(advice));
+    finding.set_console_advice(std::move(console_advice));
   }
 
   const MemberState* find_member(uint64_t id) const {
@@ -496,7 +500,7 @@ class Assessment {
       if (is_near_quota(state)) full.push_back(&state);
     }
     std::string usage;
-    const char* advice = kFreeSpaceAdvice;
+    const char *advice = kFreeSpaceAdvice, *console_advice = kFreeSpaceConsoleAdvice;
     if (!full.empty()) {
       const auto room_of = [](const MemberState* state) { return state->status().dbsizequota() - bytes_against_quota(*state); };
       const MemberState& fullest = **std::ranges::min_element(full, {}, room_of);
@@ -505,15 +509,16 @@ class Assessment {
       if (std::cmp_greater(2 * fullest.lease_bytes(), bytes_against_quota(fullest))) {
         usage += ", mostly for " + std::to_string(fullest.leases()) + " leases";
         advice = kFreeLeasesAdvice;
+        console_advice = "";
       }
     }
     if (!raisers.empty()) {
       add("no_space", raisers.size() == 1 ? name_by_id(raisers[0]) : "cluster",
           "alarm NOSPACE: the cluster refuses writes" + (usage.empty() ? "" : "; the store " + usage + alarm_end_text(raisers)),
-          is_disk ? kFreeDiskAdvice : advice);
+          is_disk ? kFreeDiskAdvice : advice, is_disk ? "" : console_advice);
     } else if (!full.empty()) {
       add("quota_nearly_full", full.size() == 1 ? name_of(*full[0]) : "cluster", usage + "; at the quota it refuses writes",
-          advice);
+          advice, console_advice);
     }
   }
 
@@ -606,6 +611,8 @@ class Assessment {
             "check again later, as root if authentication is on");
       }
     }
+    const bool have_one_hash = hashes.size() == 1 && hashes.begin()->second.size() == 1;
+    report_.set_is_data_equal(report_.members_compared() > 1 && have_one_hash && mismatched_.empty());
   }
 
   void check_backup() {

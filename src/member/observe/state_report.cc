@@ -214,15 +214,18 @@ bool admits_clients_as_peers(const Environment& environment) {
 }
 
 void fill_heaviest_clients(const Components& parts, MemberState& state) {
+  constexpr int kClientsByWeight = 25;
   std::vector<clientspb::Client> clients = list_clients(parts);
-  // Each round takes from those that are left, so no client is reported twice.
-  for (const auto amount : {&clientspb::Client::watches, &clientspb::Client::leases}) {
-    for (int taken = 0; taken < 2 && !clients.empty(); ++taken) {
-      const auto heaviest = std::ranges::max_element(clients, {}, amount);
-      if (std::invoke(amount, *heaviest) == 0) break;
-      state.add_heaviest_clients()->Swap(&*heaviest);
-    }
-  }
+  state.set_clients(clients.size());
+  const auto take = [&](int count, uint64_t (clientspb::Client::*amount)() const) {
+    const auto first = clients.begin() + state.heaviest_clients_size();
+    const auto last = first + std::min<ptrdiff_t>(count, clients.end() - first);
+    std::ranges::partial_sort(first, last, clients.end(), std::greater<>(), amount);
+    for (const clientspb::Client& client : std::span(first, last)) *state.add_heaviest_clients() = client;
+  };
+  take(2, &clientspb::Client::watches);
+  take(2, &clientspb::Client::leases);
+  take(kClientsByWeight, &clientspb::Client::weight);
 }
 
 void fill_open_ports(const Components& parts, MemberState& state) {

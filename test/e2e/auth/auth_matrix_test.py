@@ -61,7 +61,7 @@ ROWS = {
     # Lists show each caller only the keys it may read.
     "Browse.List": [(USER, {}, ""), (USER, {"prefix": text(IN)}, "")],
     "Browse.History": [(READ, encoded(key=IN), ""), (READ, dict(encoded(key=IN), serializable=True), "")],
-    "Browse.Stamps": [(READ, field(1, 2) + field(2, IN.encode()), "")],
+    "Browse.Stamps": [(READ, {"revisions": ["2"], "keys": [text(IN)]}, "")],
     "Browse.FindTime": [(USER, field(1, 1), "")],
     "Browse.Members": [(USER, {}, ""), (LOGIN, {"caller_only": True}, "")],
     "Browse.Fitness": [(LOGIN, {}, "")],

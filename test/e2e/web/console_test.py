@@ -74,7 +74,7 @@ class Console(unittest.TestCase):
         state = self.call("browse/members", {})[1]["members"][0]
         self.assertEqual((state["member"]["name"], state["status"]["leader"]), ("default", state["member"]["ID"]))
         caller_only = self.call("browse/members", {"caller_only": True})[1]
-        self.assertNotIn("members", caller_only)
+        self.assertEqual([list(state) for state in caller_only["members"]], [["member"]])
         self.assertEqual(caller_only["header"]["member_id"], state["member"]["ID"])
 
 

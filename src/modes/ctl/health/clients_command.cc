@@ -27,11 +27,6 @@ double calls_per_second(const clientspb::Client& client) { return static_cast<do
 struct MemberClient {
   std::string member;
   clientspb::Client client;
-
-  double weight() const {
-    return static_cast<double>(client.watches() + client.leases()) + calls_per_second(client) +
-           static_cast<double>(client.queued_bytes()) / 1000;
-  }
 };
 
 std::string clients_json(const std::vector<MemberClient>& all, size_t count) {
@@ -76,7 +71,7 @@ Exit run_clients(const Invocation& invocation, const ClientsOptions& options) {
       });
   const size_t count = all.size();
   std::ranges::sort(all, std::greater<>(),
-                    [](const MemberClient& one) { return std::pair(one.weight(), one.client.age_ms()); });
+                    [](const MemberClient& one) { return std::pair(one.client.weight(), one.client.age_ms()); });
   if (options.limit > 0 && options.limit < count) all.resize(options.limit);
   const bool is_json = setup.printer->format() == Format::kJson;
   if (count > 0) invocation.terminal.out << (is_json ? clients_json(all, count) : clients_text(all, count));
