@@ -110,7 +110,7 @@ function management_view(panel, refresh) {
    * @param {(entry: Entry) => HTMLElement} to_card
    */
   function group(title, add, all, to_card) {
-    const wanted = search.value.toLowerCase();
+    const wanted = search.value.trim().toLowerCase();
     const found = all.filter(({ name }) => name.toLowerCase().includes(wanted));
     const cards = found.slice(0, limits[title]).map(to_card);
     function show_more() {

@@ -1,5 +1,5 @@
 // The changes of the Access page. Each asks first, and a destructive one says what it hits.
-import { grants_of, kRights, kRoot, load_listing, name_text, permission } from './access_listing.js';
+import { grants_of, kQuotaRolePrefix, kRights, kRoot, load_listing, name_text, permission } from './access_listing.js';
 import { call, session } from './api.js';
 import { end_of, from_text, show } from './bytes.js';
 import { ask, el, field, h, labeled, notify, quiet, select, warning } from './dom.js';
@@ -174,7 +174,14 @@ export function revoke_role(listing, name, role) {
 // --- roles ---
 
 export function add_role() {
-  return change('New role', name_field(), 'Add role', ({ name }) => call('auth/role/add', { name }));
+  /** @param {Record<string, any>} data */
+  async function apply({ name }) {
+    if (name.startsWith(kQuotaRolePrefix)) {
+      throw new ApiError('other', `Names that begin with ${kQuotaRolePrefix} hold the quotas.`);
+    }
+    await call('auth/role/add', { name });
+  }
+  return change('New role', name_field(), 'Add role', apply);
 }
 
 /**
@@ -193,12 +200,17 @@ export function grant_permission(role) {
     select('Access', 'type', Object.entries(kRights)),
     field('Key', 'key', { class: 'code', placeholder: 'empty: all keys', autocapitalize: 'off' }),
     el('label', 'check', h('input', { type: 'checkbox', name: 'prefix', checked: true }), 'As a prefix'),
+    quiet('This adds to what the role has. To take something away, revoke it.'),
   ];
   /** @param {Record<string, any>} data */
-  function apply(data) {
-    const key = from_text(data.key);
-    const end = key === '' || data.prefix ? end_of(key) : '';
-    return call('auth/role/grant', { name: role, perm: { permType: data.type, key: btoa(key || '\0'), range_end: btoa(end) } });
+  async function apply(data) {
+    const key = from_text(data.key) || '\0';
+    const end = data.key === '' || data.prefix ? end_of(from_text(data.key)) : '';
+    // etcd keeps one permission for a range, and a grant replaces it.
+    const { perm = [] } = await call('auth/role/get', { role });
+    const held = grants_of({ name: role, perm }).find((grant) => grant.key === key && grant.end === end);
+    const permType = held && held.type !== data.type ? 'READWRITE' : data.type;
+    await call('auth/role/grant', { name: role, perm: { permType, key: btoa(key), range_end: btoa(end) } });
   }
   return change(`Grant a permission to ${in_title(role)}`, fields, 'Grant permission', apply);
 }

@@ -12,7 +12,7 @@ import { grant_of } from './rights.js';
 export const kRoot = 'root'; // the user and the role
 /** @type {Record<string, string>} */
 export const kRights = { READ: 'read', WRITE: 'write', READWRITE: 'read and write' };
-const kQuotaRolePrefix = 'etcd-quota:'; // Such roles only store the quotas.
+export const kQuotaRolePrefix = 'etcd-quota:'; // Such roles only store the quotas.
 
 /**
  * @param {Listing | null} known is returned if nothing has changed

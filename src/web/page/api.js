@@ -1,5 +1,5 @@
 // Calls to the member that serves the page. Each has a time limit, and fails with an ApiError.
-import { ApiError, error_for, is_kind } from './errors.js';
+import { ApiError, error_for, is_kind, lacks_quorum, starting_error } from './errors.js';
 
 /** @typedef {Record<string, any>} Message A request or response of the JSON API. */
 /** @typedef {{role: string, type: string, key: string, end: string}} Grant */
@@ -19,8 +19,18 @@ export const session = {
   rights: [],
 };
 
-/** Whether the last read() had to use this member's own copy. */
-export const last_read = { is_local: false };
+/** @type {{problem: ApiError | null}} why the last read() had to use this member's own copy */
+export const last_read = { problem: null };
+
+let user_calls = new AbortController();
+
+/** Aborts when the user leaves, so that nothing that they began reaches the login form or the next user. */
+export const user_signal = () => user_calls.signal;
+
+export function end_calls() {
+  user_calls.abort();
+  user_calls = new AbortController();
+}
 
 /**
  * Resolves after `ms`, or as soon as `signal` aborts.
@@ -51,12 +61,13 @@ export function sleep(ms, signal) {
 async function within(step, signal, timeout_ms) {
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), timeout_ms);
+  const wanted = signal ? [signal, user_signal()] : [user_signal()];
   try {
     // @ts-ignore TypeScript 4.8 does not know AbortSignal.any.
-    return await step(signal ? AbortSignal.any([signal, limit.signal]) : limit.signal);
+    return await step(AbortSignal.any([...wanted, limit.signal]));
   } catch (error) {
     if (error instanceof ApiError) throw error;
-    signal?.throwIfAborted();
+    for (const each of wanted) each.throwIfAborted();
     throw new ApiError(limit.signal.aborted ? 'timeout' : 'unreachable');
   } finally {
     clearTimeout(timer);
@@ -97,8 +108,10 @@ async function request(path, options) {
   headers.set('X-Etcd-Console', '1');
   if (session.token) headers.set('Authorization', session.token);
   const response = await fetch(path, { ...options, headers });
-  if (!response.ok) throw refusal(await error_text(response), response.status);
-  return response;
+  if (response.ok) return response;
+  const text = await error_text(response);
+  throw text && response.status === 503 && response.headers.has('Retry-After') ? starting_error(text)
+    : refusal(text, response.status);
 }
 
 /**
@@ -141,14 +154,14 @@ export function call(path, body = {}, signal = undefined, timeout_ms = undefined
 export async function read(path, body, signal) {
   try {
     const answer = await call(path, body, signal);
-    last_read.is_local = false;
+    last_read.problem = null;
     return answer;
   } catch (error) {
-    if (!is_kind(error, 'no_quorum', 'timeout')) throw error;
+    if (!lacks_quorum(error)) throw error;
+    const answer = await call(path, { ...body, serializable: true }, signal);
+    last_read.problem = new ApiError(is_kind(error, 'learner') ? 'learner' : 'no_quorum');
+    return answer;
   }
-  const answer = await call(path, { ...body, serializable: true }, signal);
-  last_read.is_local = true;
-  return answer;
 }
 
 /**
@@ -235,7 +248,7 @@ export async function* watch(range, signal, next = 0) {
       throw new ApiError('unreachable');
     } catch (error) {
       if (pause.signal.aborted) continue;
-      if (!is_kind(error, 'unreachable', 'timeout', 'no_quorum')) throw error;
+      if (!is_kind(error, 'unreachable', 'timeout', 'starting', 'no_quorum')) throw error;
       yield { events: [], problem: /** @type {ApiError} */ (error) };
       await sleep(kRetryMs, signal);
     } finally {

@@ -1,14 +1,17 @@
-// The members with their state.
+// The members with their state, and their heaviest clients.
 import { call } from './api.js';
-import { el, fact, h, quiet, redraw } from './dom.js';
+import { bytes_of } from './bytes.js';
+import { el, fact, h, name_of, quiet, redraw, table } from './dom.js';
 import { is_kind } from './errors.js';
-import { count, id_text, number, size } from './formats.js';
+import { count, duration, id_text, number, size } from './formats.js';
 import { keep_fresh } from './fresh.js';
 import { leader_of } from './health.js';
+import { by_name, member_name } from './members.js';
 
 /** @typedef {import('./api.js').Message} Message */
 
 const kStatesMs = 3000;
+const kClientsShown = 25; // Each member reports at least as many.
 
 /** @param {Message} certificate */
 function certificate_line({ name, use, not_after }) {
@@ -31,9 +34,6 @@ function member_facts({ member, status, release, certificates }) {
     certificates && fact('Certificates', certificates.map(certificate_line)));
 }
 
-/** @param {Message} state */
-const member_name = ({ member }) => String(member.name || id_text(member.ID));
-
 /**
  * @param {Message} state
  * @param {Message} answer of browse/members
@@ -41,7 +41,7 @@ const member_name = ({ member }) => String(member.name || id_text(member.ID));
  */
 function member_card(state, { members, header, health }, is_current) {
   const { member, status, error } = state;
-  const name = member_name(state);
+  const name = member_name(member);
   /** @type {Message[]} */
   const findings = health.findings ?? [];
   return h('article', { class: 'card', 'data-key': member.ID },
@@ -59,8 +59,34 @@ function member_card(state, { members, header, health }, is_current) {
  * @param {boolean} is_current
  */
 function member_cards(answer, is_current) {
-  const states = [...answer.members].sort((a, b) => member_name(a).localeCompare(member_name(b), 'en', { numeric: true }));
+  const states = [...answer.members].sort((a, b) => by_name(a.member, b.member));
   return el('div', 'cards', states.map((state) => member_card(state, answer, is_current)));
+}
+
+/** @param {Message} client with its `member` */
+function client_row({ member, address, user, age_ms, watches, leases, calls_per_minute, queued_bytes }) {
+  const cells = [
+    el('span', 'code', name_of(bytes_of(address))), name_of(bytes_of(user), 40) ?? '–', el('bdi', '', member_name(member)),
+    duration((age_ms ?? 0) / 1000), number(watches), number(leases), ((calls_per_minute ?? 0) / 60).toFixed(1),
+    size(queued_bytes),
+  ];
+  return { key: `${member.ID} ${address}`, cells };
+}
+
+/** @param {Message} answer of browse/members */
+function client_card({ members, is_root }) {
+  if (!is_root) return quiet('Only root sees the clients.');
+  const states = /** @type {Message[]} */ (members);
+  const clients = states.flatMap(({ member, heaviest_clients = [] }) =>
+    heaviest_clients.map((/** @type {Message} */ client) => ({ ...client, member })));
+  const shown = clients.sort((a, b) => (b.weight ?? 0) - (a.weight ?? 0)).slice(0, kClientsShown);
+  const total = states.reduce((sum, state) => sum + Number(state.clients ?? 0), 0);
+  const silent = states.filter((state) => state.clients === undefined).map(({ member }) => member_name(member));
+  return el('section', 'card clients', el('h2', '', 'Clients'),
+    quiet(count(total, 'connection'), total > shown.length ? '. These are the heaviest; etcdctl clients lists all.' : '.',
+      silent.length > 0 && ` Those of ${silent.join(', ')} are not known.`),
+    shown.length > 0 &&
+      table(['Address', 'User', 'Member', 'Age', 'Watches', 'Leases', 'Calls/s', 'Queued'], shown.map(client_row)));
 }
 
 /** @param {AbortSignal} signal */
@@ -71,7 +97,8 @@ export function show_cluster(signal) {
   /** @param {Message} answer */
   function draw(answer) {
     last = answer;
-    redraw(place, el('p', answer.health.findings ? 'warning' : 'quiet', answer.health.summary + '.'), member_cards(answer, true));
+    redraw(place, el('p', answer.health.findings ? 'warning' : 'quiet', answer.health.summary + '.'), member_cards(answer, true),
+      client_card(answer));
   }
   /** @param {Error} error */
   function fail(error) {

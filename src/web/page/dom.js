@@ -1,4 +1,5 @@
 // Elements, notices and dialogs. User data reaches the page only as text nodes, as the content security policy demands.
+import { user_signal } from './api.js';
 import { pieces } from './bytes.js';
 import { ApiError, is_abort, UnansweredWrite } from './errors.js';
 
@@ -8,6 +9,7 @@ import { ApiError, is_abort, UnansweredWrite } from './errors.js';
 
 const kNoticesMax = 3;
 const kNoticeMs = 4000;
+const kArmingMs = 600; // longer than the pause within a double click
 
 /** @type {WeakMap<Node, Record<string, (event: Event) => unknown>>} by event type; redraw() replaces them */
 const handlers = new WeakMap();
@@ -83,7 +85,7 @@ const key_of = (node) => (node instanceof Element ? node.getAttribute('data-key'
  * Whether the user, or an action that is running, decides about an attribute once the element is shown.
  * @param {string} attribute
  */
-const is_state = (attribute) => attribute === 'open' || attribute === 'aria-busy';
+const is_state = (attribute) => ['open', 'aria-busy', 'disabled'].includes(attribute);
 
 /**
  * Makes `shown` look and act like `wanted`, which has the same name.
@@ -177,6 +179,16 @@ export const button = (label, run, kind) =>
   h('button', { type: 'button', class: kind, 'data-key': label, onclick: action(run) }, label);
 
 /**
+ * Keeps a new button that writes disabled for a moment, because a click or a key may already be on its way to its place.
+ * @param {HTMLButtonElement} control
+ */
+export function armed(control) {
+  control.disabled = true;
+  setTimeout(() => (control.disabled = false), kArmingMs);
+  return control;
+}
+
+/**
  * A row of a list with the class "facts".
  * @param {Child} name
  * @param {ChildList} value
@@ -206,6 +218,15 @@ export const select = (label, name, options) =>
   labeled(label, h('select', { name }, options.map(([value, text]) => h('option', { value }, text))));
 
 /**
+ * @param {string[]} titles
+ * @param {{key: string, cells: Child[]}[]} rows
+ */
+export function table(titles, rows) {
+  return el('table', '', el('tr', '', titles.map((title) => el('th', '', title))), rows.map(({ key, cells }) =>
+    h('tr', { 'data-key': key }, cells.map((cell, at) => h('td', { 'data-title': titles[at] }, cell)))));
+}
+
+/**
  * Bytes as one line, in which escapes and the place of a cut look different from the user's text.
  * @param {string} bytes
  * @param {number} [length_max]
@@ -214,20 +235,6 @@ export const select = (label, name, options) =>
 export function name_of(bytes, length_max) {
   if (bytes === '') return null;
   return h('bdi', { dir: 'ltr' }, pieces(bytes, length_max).map((piece, at) => (at % 2 ? el('span', 'escape', piece) : piece)));
-}
-
-/**
- * A placeholder that `show` replaces once a module has loaded.
- * @template Module
- * @param {Promise<Module>} module
- * @param {(loaded: Module) => Child} show
- */
-export function lazy(module, show) {
-  const stub = el('div', 'page');
-  module.then(
-    (loaded) => stub.isConnected && stub.replaceWith(...nodes_of(show(loaded))),
-    () => report(new ApiError('unreachable')));
-  return stub;
 }
 
 // --- notices and dialogs ---
@@ -245,7 +252,8 @@ export function notify(text, { kind = 'done', offer } = {}) {
     notice.remove();
   }
   /** @type {HTMLElement} */
-  const notice = el('div', 'notice ' + kind, el('span', '', text), offer && button(offer.label, accept, 'plain offer'), close);
+  const notice = h('div', { class: 'notice ' + kind, 'data-since': performance.now() },
+    el('span', '', text), offer && armed(button(offer.label, accept, 'plain offer')), close);
   const all = by_id('notices');
   while (all.children.length >= kNoticesMax) all.children[0].remove();
   all.append(notice);
@@ -256,11 +264,25 @@ export function notify(text, { kind = 'done', offer } = {}) {
 /**
  * Shows an error, unless the user has left the page or the login form answers it.
  * @param {unknown} error
+ * @param {string} [origin] names the action, whose next run removes the notice
  */
-export function report(error) {
+export function report(error, origin) {
   if (is_abort(error) || (error instanceof ApiError && error.kind === 'login')) return;
   const notice = notify(error instanceof Error ? error.message : String(error), { kind: 'bad' });
-  if (error instanceof ApiError && !(error instanceof UnansweredWrite)) notice.dataset.error = error.kind;
+  if (origin) notice.dataset.origin = origin;
+  if (!(error instanceof UnansweredWrite)) notice.dataset.error = error instanceof ApiError ? error.kind : 'other';
+}
+
+const notices = () => /** @type {HTMLElement[]} */ ([...by_id('notices').children]);
+
+/**
+ * Removes a notice once there has been time to read it.
+ * @param {HTMLElement} notice
+ */
+function withdraw(notice) {
+  const left_ms = Number(notice.dataset.since) + kNoticeMs - performance.now();
+  if (left_ms > 0) setTimeout(() => notice.remove(), left_ms);
+  else notice.remove();
 }
 
 /**
@@ -268,9 +290,12 @@ export function report(error) {
  * @param {import('./errors.js').ErrorKind[]} kinds
  */
 export function withdraw_errors(...kinds) {
-  for (const kind of kinds) {
-    for (const notice of by_id('notices').querySelectorAll(`[data-error="${kind}"]`)) notice.remove();
-  }
+  notices().filter((notice) => kinds.some((kind) => kind === notice.dataset.error)).forEach(withdraw);
+}
+
+/** Removes the errors of the page that the user has left, except those of writes that may have taken effect. */
+export function withdraw_page_errors() {
+  notices().filter((notice) => notice.dataset.error).forEach(withdraw);
 }
 
 /**
@@ -285,42 +310,57 @@ export function action(run) {
     const source = submitter ?? /** @type {Element} */ (event.currentTarget);
     if (source.hasAttribute('aria-busy')) return;
     source.setAttribute('aria-busy', 'true');
+    // The steps of an editor are one action.
+    const origin = `${location.hash} ${event instanceof SubmitEvent ? 'form' : source.textContent}`;
+    notices().filter((notice) => notice.dataset.origin === origin).forEach((notice) => notice.remove());
     try {
       await run(event);
     } catch (error) {
-      report(error);
+      report(error, origin);
     }
     source.removeAttribute('aria-busy');
   };
 }
 
 /**
- * A modal form.
+ * Opens a dialog once no login dialog is in the way. It throws if another user has logged in there.
+ * @param {HTMLDialogElement} dialog
+ */
+export async function open_dialog(dialog) {
+  const signal = user_signal();
+  const login = document.querySelector('dialog.login[open]');
+  if (login) await new Promise((resolve) => login.addEventListener('close', resolve));
+  signal.throwIfAborted();
+  document.body.append(dialog);
+  dialog.showModal();
+}
+
+/**
+ * A modal form. The focus begins in its first field, or else on Cancel.
  * @param {string} title
  * @param {Child} fields
  * @param {string} submit the label of its main button
  * @param {boolean} is_destructive
  * @returns {Promise<Record<string, any> | null>} its data, or null if it is canceled
  */
-export function ask(title, fields, submit, is_destructive = false) {
-  return new Promise((resolve) => {
-    /** @type {Record<string, any> | null} */
-    let data = null;
-    function onsubmit() {
-      data = Object.fromEntries(new FormData(form));
-    }
-    function onclose() {
-      dialog.remove();
-      resolve(data);
-    }
-    const choices = buttons(el('button', is_destructive ? 'danger' : 'primary', submit), button('Cancel', () => dialog.close()));
-    /** @type {HTMLFormElement} */
-    const form = h('form', { method: 'dialog', onsubmit }, el('h2', '', title), fields, choices);
-    /** @type {HTMLDialogElement} */
-    const dialog = h('dialog', { 'aria-label': title, onclose }, form);
-    document.body.append(dialog);
-    dialog.showModal();
-  });
+export async function ask(title, fields, submit, is_destructive = false) {
+  /** @type {Record<string, any> | null} */
+  let data = null;
+  function onsubmit() {
+    data = Object.fromEntries(new FormData(form));
+  }
+  const confirm = h('button', { class: is_destructive ? 'danger' : 'primary', disabled: true }, submit);
+  const oninput = () => (confirm.disabled = false); // A user who types has seen the form.
+  const choices = buttons(confirm, button('Cancel', () => dialog.close()));
+  /** @type {HTMLFormElement} */
+  const form = h('form', { method: 'dialog', onsubmit, oninput }, el('h2', '', title), fields, choices);
+  /** @type {HTMLDialogElement} */
+  const dialog = h('dialog', { 'aria-label': title }, form);
+  await open_dialog(dialog);
+  armed(confirm);
+  await new Promise((resolve) => dialog.addEventListener('close', resolve));
+  dialog.remove();
+  return data;
 }
 
 /**

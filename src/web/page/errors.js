@@ -1,15 +1,16 @@
 // Why a call failed. Pages choose by `kind`, and show `message`.
 
 /**
- * @typedef {'unreachable' | 'timeout' | 'no_quorum' | 'login' | 'wrong_password' | 'denied' | 'unknown_user' | 'compacted' |
- *   'future_revision' | 'no_space' | 'too_large' | 'unknown_lease' | 'user_exists' | 'role_exists' |
- *   'unknown_role' | 'needs_root' | 'busy' | 'other'} ErrorKind
+ * @typedef {'unreachable' | 'timeout' | 'starting' | 'no_quorum' | 'learner' | 'login' | 'wrong_password' | 'denied' |
+ *   'unknown_user' | 'compacted' | 'future_revision' | 'no_space' | 'too_large' | 'unknown_lease' | 'user_exists' |
+ *   'role_exists' | 'unknown_role' | 'needs_root' | 'busy' | 'other'} ErrorKind
  */
 
 // etcd's protocol gives many errors the same gRPC code, and identifies each by its exact text, as its own client does.
 /** @type {[RegExp, ErrorKind][]} */
 const kKinds = [
-  [/^etcdserver: (no leader|rpc not supported for learner)$/, 'no_quorum'],
+  [/^etcdserver: no leader$/, 'no_quorum'],
+  [/^etcdserver: rpc not supported for learner$/, 'learner'],
   [/^etcdserver: (request timed out|leader changed)/, 'timeout'],
   [/^context deadline exceeded$/, 'timeout'],
   [/^etcdserver: too many requests$/, 'busy'],
@@ -33,7 +34,9 @@ const kKinds = [
 const kSentences = {
   unreachable: 'The member does not answer.',
   timeout: 'The member did not answer in time.',
+  starting: 'This member does not serve clients yet.',
   no_quorum: 'This member cannot reach a quorum.',
+  learner: 'This member is a learner, which takes no writes or logins.',
   login: 'Log in again.',
   wrong_password: 'Wrong user name or password.',
   denied: 'You do not have the permission for this.',
@@ -66,10 +69,22 @@ export class ApiError extends Error {
 
 /** A write that has had no answer. That stays worth knowing when the member has recovered. */
 export class UnansweredWrite extends ApiError {
-  /** @param {ApiError} cause */
-  constructor(cause) {
-    super(cause.kind, `${cause.message} The write may still take effect.`);
+  /**
+   * @param {ApiError} cause
+   * @param {string} doubt
+   */
+  constructor(cause, doubt = 'The write may still take effect.') {
+    super(cause.kind, `${cause.message} ${doubt}`);
   }
+}
+
+/**
+ * The error for the reason why a member's process runs and does not serve.
+ * @param {string} reason
+ */
+export function starting_error(reason) {
+  const text = reason.replace(/^etcdserver: /, '');
+  return new ApiError('starting', `${text.charAt(0).toUpperCase()}${text.slice(1)}.`);
 }
 
 /**
@@ -90,6 +105,12 @@ export function error_for(text, status) {
  * @param {ErrorKind[]} kinds
  */
 export const is_kind = (error, ...kinds) => error instanceof ApiError && kinds.includes(error.kind);
+
+/**
+ * Whether only the member's own copy can be read.
+ * @param {unknown} error
+ */
+export const lacks_quorum = (error) => is_kind(error, 'no_quorum', 'learner', 'timeout');
 
 /**
  * Whether the page itself has ended the call.

@@ -3,6 +3,7 @@ import { last_read, sleep, visible } from './api.js';
 import { by_id, el, redraw } from './dom.js';
 import { ApiError, is_kind } from './errors.js';
 import { duration } from './formats.js';
+import { member_advice, observe_failure } from './members.js';
 
 /**
  * @typedef {object} Source
@@ -15,6 +16,7 @@ const kPatienceMs = 4000;
 
 /** @type {Set<Source>} */
 const sources = new Set();
+let rights_changes = 0;
 
 /** @param {Source[]} some */
 function age_of(some) {
@@ -22,19 +24,21 @@ function age_of(some) {
   return times.length === 0 ? null : duration((Date.now() - Math.min(...times)) / 1000);
 }
 
-/** Why the page may be wrong, or '' if it is current. */
+/** Why the page may be wrong, or null if it is current. */
 function doubt() {
   // A refusal is a current answer, which the page shows in place of its data.
   const failing = [...sources].filter(({ problem }) => problem && !is_kind(problem, 'denied', 'login'));
   if (failing.length > 0) {
     const age = age_of(failing);
-    return `${failing[0].problem?.message}${age ? ` What is shown is ${age} old.` : ''}`;
+    const { problem } = failing[0];
+    return [problem?.message, age && ` What is shown is ${age} old.`, member_advice(problem)];
   }
-  return last_read.is_local ? 'This member cannot reach a quorum. Its local copy is shown, and may be out of date.' : '';
+  const { problem } = last_read;
+  return problem && [problem.message, ' Its local copy is shown, and may be out of date.', member_advice(problem)];
 }
 
 function show_freshness() {
-  if (sources.size === 0) last_read.is_local = false;
+  if (sources.size === 0) last_read.problem = null;
   const text = doubt();
   const age = age_of([...sources]);
   redraw(by_id('stale'), text);
@@ -60,17 +64,20 @@ export function keep_fresh({ load, draw, fail, interval_ms, patience_ms = kPatie
   const source = { loaded_at: null, problem: null };
   let started = 0;
   let settled = 0; // An answer is dropped if that of a later load has arrived.
+  let denied_at = -1; // the value of `rights_changes` when the last load began, if it was denied
 
   /** @param {Error} error */
   function set_problem(error) {
     source.problem = error;
     if (is_kind(error, 'denied')) source.loaded_at = null; // The page withdraws that data, so it no longer ages.
+    if (is_kind(error, 'unreachable', 'starting')) observe_failure();
     fail?.(error);
   }
 
   async function refresh() {
     const turn = ++started;
     const began = Date.now();
+    const rights = rights_changes;
     const is_newest = () => turn > settled && !signal.aborted;
     const overdue = setTimeout(() => is_newest() && set_problem(source.problem ?? new ApiError('unreachable')), patience_ms);
     try {
@@ -83,6 +90,7 @@ export function keep_fresh({ load, draw, fail, interval_ms, patience_ms = kPatie
     } catch (error) {
       if (is_newest()) set_problem(/** @type {Error} */ (error));
     }
+    denied_at = is_kind(source.problem, 'denied') ? rights : -1;
     clearTimeout(overdue);
     settled = Math.max(settled, turn);
     show_freshness();
@@ -91,7 +99,8 @@ export function keep_fresh({ load, draw, fail, interval_ms, patience_ms = kPatie
   async function poll() {
     sources.add(source);
     while (!signal.aborted) {
-      await refresh();
+      // Each denial is a line in the audit log.
+      if (denied_at !== rights_changes) await refresh();
       const pause_ms = typeof interval_ms === 'number' ? interval_ms : interval_ms();
       // A failure is tried again soon also where the interval is long, so that the page recovers with the member.
       await sleep(source.problem ? Math.min(pause_ms, 2000) : pause_ms, signal);
@@ -107,4 +116,5 @@ export function keep_fresh({ load, draw, fail, interval_ms, patience_ms = kPatie
   return refresh;
 }
 
+window.addEventListener('rights-changed', () => ++rights_changes);
 setInterval(show_freshness, 1000);

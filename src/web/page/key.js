@@ -2,7 +2,7 @@
 // stays until they leave it. All facts and buttons are about that version.
 import { is_cut, show, to_array, to_text } from './bytes.js';
 import { ask, button, buttons, download, el, fact, h, name_of, notify, quiet, redraw, warning } from './dom.js';
-import { is_kind } from './errors.js';
+import { is_kind, UnansweredWrite } from './errors.js';
 import { duration, lease_text, number, size } from './formats.js';
 import { keep_fresh } from './fresh.js';
 import { Editor } from './key_editor.js';
@@ -10,6 +10,7 @@ import { HistoryView, read_changes } from './key_history.js';
 import { delete_key, is_unanswered, kMissing, read_version, seconds_left } from './key_store.js';
 import { ValueView } from './key_value.js';
 import { may } from './rights.js';
+import { offer_undo } from './undo.js';
 
 /** @typedef {import('./key_store.js').Pair} Pair */
 /**
@@ -24,9 +25,10 @@ const kRefreshMs = 1000;
 /**
  * The clipboard holds only text, so other bytes are copied as base64.
  * @param {string} value
+ * @param {string | null} decoded the text of a Kubernetes object, if the page shows that
  */
-async function copy(value) {
-  const exact = value.includes('\0') ? null : to_text(value);
+async function copy(value, decoded) {
+  const exact = decoded ?? (value.includes('\0') ? null : to_text(value));
   const text = exact ?? btoa(value);
   /** @param {ClipboardEvent} event */
   function supply(event) {
@@ -51,7 +53,6 @@ async function copy(value) {
  * @param {Pair} seen
  */
 async function confirm_and_delete(key, seen) {
-  const { offer_undo } = await import('./undo.js');
   const name = () => el('p', 'code', name_of(key));
   if (!(await ask('Delete this key?', name(), 'Delete', true))) return;
   let result = await delete_key(key, seen);
@@ -156,6 +157,7 @@ class KeyPage {
     if (opening !== this.openings) return;
     this.opened = pair;
     this.draw();
+    this.element.querySelector('.title')?.scrollIntoView({ block: 'nearest' });
     await this.refresh_expiry();
   }
 
@@ -180,6 +182,7 @@ class KeyPage {
       else this.draw();
     };
     this.editor = new Editor(this.key, current, source, close, this.signal);
+    this.editor.is_revealed = this.value.is_revealed;
     this.draw();
     await this.editor.start();
   }
@@ -189,7 +192,7 @@ class KeyPage {
     try {
       await confirm_and_delete(this.key, current);
     } catch (error) {
-      throw is_unanswered(error) ? new Error(`${error.message} The key may still be deleted.`) : error;
+      throw is_unanswered(error) ? new UnansweredWrite(error, 'The key may still be deleted.') : error;
     }
     await this.refresh();
     this.show_current();
@@ -238,7 +241,7 @@ class KeyPage {
       ],
     ];
     const reading = [
-      button('Copy', () => copy(shown.value)),
+      button('Copy', () => copy(shown.value, this.value.decoded())),
       button('Download', () => download(file_name, [to_array(shown.value)])),
     ];
     return [may('WRITE', this.key) && writing, shown.mod > 0 && reading];

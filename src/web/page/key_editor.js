@@ -1,13 +1,13 @@
 // Edits or restores a value in two steps: write the text, then review the difference and the lease, and save. A save succeeds
 // only if the key has not changed since it was read; otherwise the user sees the new difference and decides.
-import { from_array } from './bytes.js';
+import { from_array, is_secret } from './bytes.js';
 import {
-  action, button, buttons, draft, el, field, fill, h, may_discard, notify, quiet, redraw, select, warning,
+  action, armed, button, buttons, draft, el, field, fill, h, may_discard, notify, quiet, redraw, select, warning,
 } from './dom.js';
 import { ApiError, is_kind } from './errors.js';
 import { lease_text } from './formats.js';
 import { seconds_left, Writer } from './key_store.js';
-import { difference } from './key_value.js';
+import { difference, reveal_button } from './key_value.js';
 import { editable, indent_json, json_error } from './values.js';
 
 /** @typedef {import('./key_store.js').Pair} Pair */
@@ -62,6 +62,7 @@ export class Editor {
     this.writer = new Writer(key);
     this.is_saving = false;
     this.is_closed = false;
+    this.is_revealed = false; // whether a Secret may be shown
     /** @type {string | null} the text under review; null while the user writes */
     this.reviewed = null;
     this.codec = codec_of(source.value);
@@ -141,6 +142,7 @@ export class Editor {
       if (indented.length > kTextMax) throw new Error('The indented value would be too large to edit here.');
       this.input.value = indented;
     };
+    this.is_revealed = true;
     const is_json = /^\s*[[{]/.test(this.input.value);
     this.reviewed = null;
     fill(this.step, h('form', { class: 'editor', onsubmit: action(() => this.review(false)) },
@@ -169,14 +171,20 @@ export class Editor {
     };
     const conflict = base.mod > 0 ? 'Another client changed the key. Overwrite replaces this and any later value:'
       : 'The key was deleted. Overwrite creates it again, or replaces any later value:';
+    const reveal = () => {
+      this.is_revealed = true;
+      return this.review(is_conflict);
+    };
+    const is_masked = !this.is_revealed && [base.value, value].some((one) => is_secret(this.writer.key, one));
+    const changes = () =>
+      [invalid !== '' && warning('The value is no longer valid JSON: ' + invalid), difference(base.value, value)];
     this.reviewed = text;
     fill(this.step, h('form', { class: 'editor', onsubmit: action(save) },
       is_conflict && warning(conflict),
-      invalid !== '' && warning('The value is no longer valid JSON: ' + invalid),
-      difference(base.value, value),
+      is_masked ? el('div', '', reveal_button(reveal)) : changes(),
       show_lease_choice(base, former, has_ended),
       buttons(
-        is_conflict ? el('button', 'danger', 'Overwrite') : el('button', 'primary', 'Save'),
+        armed(is_conflict ? el('button', 'danger', 'Overwrite') : el('button', 'primary', 'Save')),
         button('Keep editing', () => this.write()),
         this.cancel_button())));
   }

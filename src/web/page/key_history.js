@@ -3,8 +3,10 @@
 import { read } from './api.js';
 import { button, el, h, quiet, redraw } from './dom.js';
 import { number, size } from './formats.js';
+import { read_stamps, show_stamp } from './stamps.js';
 
-/** @typedef {{revision: string, deleted?: boolean, size?: string, has_lease?: boolean}} Change */
+/** @typedef {import('./stamps.js').Stamp} Stamp */
+/** @typedef {{revision: string, deleted?: boolean, size?: string, has_lease?: boolean, stamp: Stamp}} Change */
 /** @typedef {{changes: Change[], more: boolean, compact_revision: number}} Changes */
 
 const kPageChanges = 20;
@@ -17,7 +19,11 @@ const kPageChanges = 20;
  */
 export async function read_changes(key, before, signal) {
   const answer = await read('browse/history', { key: btoa(key), before, limit: kPageChanges }, signal);
-  return { changes: answer.changes ?? [], more: Boolean(answer.more), compact_revision: Number(answer.compact_revision ?? 0) };
+  /** @type {Change[]} */
+  const listed = answer.changes ?? [];
+  const stamps = await read_stamps(listed.map(({ revision }) => ({ key, revision })), signal);
+  const changes = listed.map((change, at) => ({ ...change, stamp: stamps[at] }));
+  return { changes, more: Boolean(answer.more), compact_revision: Number(answer.compact_revision ?? 0) };
 }
 
 export class HistoryView {
@@ -81,13 +87,14 @@ export class HistoryView {
     const revision = Number(change.revision);
     const label = `Revision ${number(revision)}`;
     const properties = { 'data-key': revision, 'aria-current': revision === this.opened && 'true' };
-    if (change.deleted) return h('li', properties, el('span', '', label), el('span', 'about', 'deleted'));
+    const stamp = show_stamp(change.stamp);
+    if (change.deleted) return h('li', properties, el('span', '', label), stamp, el('span', 'about', 'deleted'));
     const notes = [
       (change.size || !change.has_lease) && size(change.size), // The member does not know the size of old versions with a lease.
       change.has_lease && 'with a lease',
       change.revision === this.newest.changes[0]?.revision && 'current',
     ];
     const about = el('span', 'about', notes.filter(Boolean).join(', '));
-    return h('li', properties, button(label, () => this.open(revision), 'plain'), about);
+    return h('li', properties, button(label, () => this.open(revision), 'plain'), stamp, about);
   }
 }

@@ -4,8 +4,12 @@ import { button, buttons, el, h, name_of, redraw } from './dom.js';
 import { is_kind } from './errors.js';
 import { count, number, size } from './formats.js';
 import { keep_fresh } from './fresh.js';
+import { import_folder } from './import.js';
 import { Listing } from './key_listing.js';
 import { may, may_some } from './rights.js';
+import { show_stamp } from './stamps.js';
+import { export_folder } from './transfer.js';
+import { delete_folder } from './undo.js';
 
 /** @typedef {import('./key_listing.js').Entry} Entry */
 
@@ -41,10 +45,9 @@ function folder_actions(folder) {
   return [
     may_some('WRITE', folder, end_of(folder)) && link('new', 'New key'),
     reads && link('watch', 'Watch'),
-    reads && button('Export', async () => (await import('./transfer.js')).export_folder(folder)),
-    writes && button('Import', async () => (await import('./transfer.js')).import_folder(folder)),
-    reads && writes && folder !== '' &&
-      button('Delete folder', async () => (await import('./undo.js')).delete_folder(folder), 'danger'),
+    reads && button('Export', () => export_folder(folder)),
+    writes && button('Import', () => import_folder(folder)),
+    reads && writes && folder !== '' && button('Delete folder', () => delete_folder(folder), 'danger'),
   ];
 }
 
@@ -117,7 +120,7 @@ export class KeyList {
   restart() {
     this.loading.abort();
     this.loading = new AbortController();
-    this.listing = new Listing(this.folder, from_text(this.search.value), this.deleted.checked);
+    this.listing = new Listing(this.folder, from_text(this.search.value.trim()), this.deleted.checked);
     this.draw_rows([]);
     redraw(this.status, 'Loading…');
     this.refresh = keep_fresh({
@@ -219,7 +222,8 @@ export class KeyList {
       class: entry.folder ? 'folder' : 'leaf',
       'aria-current': !entry.folder && entry.name === this.current && 'true',
     };
-    return h('a', properties, el('span', 'name', name_in(this.folder, entry.name)), el('span', 'about', about));
+    return h('a', properties, el('span', 'name', name_in(this.folder, entry.name)), el('span', 'about', about),
+      show_stamp(entry.stamp));
   }
 
   current_link() {

@@ -3,6 +3,7 @@
 // without a quorum.
 import { read } from './api.js';
 import { bytes_of } from './bytes.js';
+import { read_stamps } from './stamps.js';
 
 /**
  * @typedef {object} Entry
@@ -11,6 +12,7 @@ import { bytes_of } from './bytes.js';
  * @property {string} [keys] in the folder
  * @property {string} [size] of the value
  * @property {string} [mod_revision] of the last write or, for a deleted key, of the deletion
+ * @property {import('./stamps.js').Stamp} [stamp] of that revision
  */
 /** @typedef {{entries: Entry[], end: string | null}} Page `end` is the last name that the page covers; null: all the rest. */
 
@@ -113,9 +115,10 @@ export class Listing {
     /** @type {Entry[]} */
     const listed = answer.entries ?? [];
     this.total = Number(answer.keys ?? 0);
-    return {
-      entries: listed.map((entry) => ({ ...entry, name: bytes_of(entry.name) })),
-      end: answer.more ? bytes_of(answer.last_scanned ?? listed.at(-1)?.name) : null,
-    };
+    const entries = listed.map((entry) => ({ ...entry, name: bytes_of(entry.name) }));
+    const keys = entries.filter((entry) => !entry.folder);
+    const stamps = await read_stamps(keys.map(({ name, mod_revision }) => ({ key: name, revision: mod_revision })), signal);
+    keys.forEach((entry, at) => (entry.stamp = stamps[at]));
+    return { entries, end: answer.more ? bytes_of(answer.last_scanned ?? listed.at(-1)?.name) : null };
   }
 }

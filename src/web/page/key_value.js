@@ -5,7 +5,7 @@ import { button, buttons, el, h, quiet, redraw, warning } from './dom.js';
 import { is_kind } from './errors.js';
 import { number } from './formats.js';
 import { read_pair } from './key_store.js';
-import { editable, forms_of, split_text } from './values.js';
+import { editable, forms_of, kKubernetesForm, split_text } from './values.js';
 
 /** @typedef {import('./key_store.js').Pair} Pair */
 
@@ -24,6 +24,9 @@ export function difference(before, after) {
   const [old, now] = [before, after].map((value) => forms_of(value)[0][1]());
   return old !== now || before === after ? show_diff(old, now) : show_diff(editable(before).text, editable(after).text);
 }
+
+/** @param {() => unknown} reveal */
+export const reveal_button = (reveal) => button('•••••••• Reveal secret', reveal);
 
 export class ValueView {
   /**
@@ -48,6 +51,12 @@ export class ValueView {
     return this.element;
   }
 
+  /** The text of a Kubernetes object, unless the user has chosen to see its bytes. */
+  decoded() {
+    const text = preferred === 'Hex' ? undefined : new Map(forms_of(this.pair?.value ?? '')).get(kKubernetesForm);
+    return text?.() ?? null;
+  }
+
   /** @param {Pair} pair */
   draw(pair) {
     this.pair = pair;
@@ -57,7 +66,7 @@ export class ValueView {
         this.is_revealed = true;
         this.draw(pair);
       };
-      redraw(this.element, button('•••••••• Reveal secret', reveal));
+      redraw(this.element, reveal_button(reveal));
       return;
     }
     const forms = new Map(forms_of(pair.value, kNarrow.matches ? 8 : 16));

@@ -1,8 +1,12 @@
 // The Keys section: the list of one folder, and beside it a pane with a key, the watch, the form for a new key or a hint.
 // The list outlives the pane, so that opening a key keeps the search and the scroll position.
 import { folder_of, from_address, href } from './bytes.js';
-import { el, fact, fill, h, lazy, name_of } from './dom.js';
+import { show_deletions } from './deletions.js';
+import { el, fact, fill, h, name_of } from './dom.js';
+import { show_key } from './key.js';
 import { KeyList } from './key_list.js';
+import { show_new_key } from './key_new.js';
+import { show_watch } from './key_watch.js';
 
 const kShortcuts = { '/': 'search', '↑ ↓': 'move through the list', '→ ←': 'enter or leave a folder', Esc: 'back to the list' };
 
@@ -28,9 +32,8 @@ function show_folder(shown, signal) {
   function draw() {
     leaving.abort();
     leaving = new AbortController();
-    const until = leaving.signal;
     pane.className = shown.deleted.checked ? 'of-deleted' : '';
-    if (shown.deleted.checked) fill(pane, lazy(import('./undo.js'), (module) => module.show_deletions(shown.folder, until)));
+    if (shown.deleted.checked) fill(pane, show_deletions(shown.folder, leaving.signal));
     else fill(pane, show_hint(shown.folder));
   }
   shown.deleted.addEventListener('change', draw, { signal });
@@ -46,9 +49,9 @@ function show_folder(shown, signal) {
  * @param {AbortSignal} signal
  */
 function show_pane(view, name, shown, signal) {
-  if (view === 'key') return lazy(import('./key.js'), (module) => module.show_key(name, signal));
-  if (view === 'new') return lazy(import('./key_new.js'), (module) => module.show_new_key(name, signal));
-  if (view === 'watch') return lazy(import('./key_watch.js'), (module) => module.show_watch(name, signal));
+  if (view === 'key') return show_key(name, signal);
+  if (view === 'new') return show_new_key(name, signal);
+  if (view === 'watch') return show_watch(name, signal);
   return show_folder(shown, signal);
 }
 

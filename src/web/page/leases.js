@@ -3,7 +3,7 @@
 import { get, send } from './api.js';
 import { bytes_of, href } from './bytes.js';
 import { ask, button, buttons, el, fact, field, h, name_of, notify, quiet, redraw, warning } from './dom.js';
-import { ApiError, is_kind } from './errors.js';
+import { ApiError, is_kind, UnansweredWrite } from './errors.js';
 import { count, duration, number } from './formats.js';
 import { keep_fresh } from './fresh.js';
 import { seconds_left } from './key_store.js';
@@ -19,12 +19,20 @@ class Pager {
   starts = [];
 
   /**
-   * The query for the current page.
-   * @param {Record<string, string>} [more]
+   * Loads the current page, or the last one before it that still has rows.
+   * @param {string} path
+   * @param {Record<string, string>} query
+   * @param {string} rows the field of the answer that has them
+   * @param {AbortSignal} signal
+   * @returns {Promise<Message>}
    */
-  query(more) {
-    const from = this.starts.at(-1);
-    return new URLSearchParams(from ? { ...more, from } : more).toString();
+  async load(path, query, rows, signal) {
+    const { starts } = this;
+    const from = starts.at(-1);
+    const answer = await get(`${path}?${new URLSearchParams(from ? { ...query, from } : query)}`, signal);
+    if (!from || answer[rows]?.length > 0 || starts !== this.starts) return answer;
+    this.starts = starts.slice(0, -1);
+    return this.load(path, query, rows, signal);
   }
 
   /**
@@ -34,9 +42,10 @@ class Pager {
   controls(next, refresh) {
     const starts = this.starts;
     /** @param {string[]} wanted */
-    const go_to = (wanted) => () => {
+    const go_to = (wanted) => async () => {
       this.starts = wanted;
-      return refresh();
+      await refresh();
+      window.scrollTo(0, 0);
     };
     return buttons(starts.length > 0 && button('Previous', go_to(starts.slice(0, -1))),
       !!next && button('Next', go_to([...starts, next])));
@@ -141,7 +150,7 @@ function show_list(signal) {
   }
 
   const refresh = keep_fresh({
-    load: () => get('leases?' + pager.query({ search: list_state.search }), signal),
+    load: () => pager.load('leases', { search: list_state.search }, 'leases', signal),
     draw: set_answer,
     fail,
     interval_ms: kRefreshMs,
@@ -188,7 +197,7 @@ async function revoke(id) {
   if (!lease.may_revoke) throw new ApiError('denied');
   if (!(await ask('Revoke this lease?', consequences(id, lease), 'Revoke', true))) return;
   const answer = await send(`leases/${id}?digest=${lease.digest}`, { method: 'POST' }).catch((error) => {
-    throw error.outcome_unknown ? new Error(`${error.message} The lease may have been revoked, or may still be.`) : error;
+    throw error.outcome_unknown ? new UnansweredWrite(error, 'The lease may have been revoked, or may still be.') : error;
   });
   if (!answer.revoked) throw new Error('The keys of the lease have changed in the meantime, so it was not revoked.');
   notify(`Lease ${id} revoked.`);
@@ -229,7 +238,7 @@ function show_lease(id, signal) {
   }
 
   const refresh = keep_fresh({
-    load: () => get(`leases/${id}?${pager.query()}`, signal),
+    load: () => pager.load(`leases/${id}`, {}, 'keys', signal),
     draw,
     fail: (error) => show_failure(body, error),
     interval_ms: kRefreshMs,

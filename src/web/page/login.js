@@ -4,6 +4,7 @@ import { call, session, sleep, visible } from './api.js';
 import { from_text } from './bytes.js';
 import { button, by_id, draft, el, fill, may_discard, name_of, quiet, redraw, warning } from './dom.js';
 import { is_kind } from './errors.js';
+import { show_unknown_health } from './health.js';
 import { login_dialog, login_page } from './login_form.js';
 import { forget_rights, load_caller, load_grants, load_rights } from './rights.js';
 import { end_token, has_logout_ended_token, on_possible_logout, record_logout, set_token } from './token.js';
@@ -47,14 +48,20 @@ function draw_account() {
 // --- entering ---
 
 /**
- * Logs in with a password. A page that is open stays as it is.
+ * Logs in with a password. A page that is open stays as it is, unless it was another user's.
  * @param {{name: string, password: string}} credentials
  */
 export async function log_in(credentials) {
   const { token } = await call('auth/authenticate', credentials);
   set_token(token);
-  if (state === 'in' || state === 'suspended') resume();
-  else await connect();
+  const is_other_user = state === 'suspended' && session.auth && credentials.name !== session.user;
+  if (is_other_user) {
+    history.replaceState(null, '', '#/'); // The address may name a key.
+    frame.clear_page();
+    forget_rights();
+  }
+  if (is_other_user || (state !== 'in' && state !== 'suspended')) await connect();
+  else resume();
 }
 
 function resume() {
@@ -93,7 +100,7 @@ async function identify(signal) {
   } catch (error) {
     if (signal.aborted) return false;
     if (is_kind(error, 'login')) show_form(session.token ? end_reason() : '');
-    else fill(by_id('main'), el('div', 'page', warning(/** @type {Error} */ (error).message, ' Trying again…')));
+    else redraw(by_id('main'), el('div', 'page', show_unknown_health(/** @type {Error} */ (error)), quiet('Trying again…')));
     return false;
   }
 }

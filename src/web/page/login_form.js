@@ -2,9 +2,10 @@
 import { call, get, session } from './api.js';
 import { from_text } from './bytes.js';
 import { action, button, buttons, el, field, fill, h, name_of, quiet, redraw, warning } from './dom.js';
-import { is_kind } from './errors.js';
+import { ApiError, is_kind, lacks_quorum } from './errors.js';
 import { keep_fresh } from './fresh.js';
 import { show_health } from './health.js';
+import { member_advice, observe_members } from './members.js';
 import { load_rights } from './rights.js';
 
 /** @typedef {(credentials: {name: string, password: string}) => Promise<void>} LogIn */
@@ -52,16 +53,18 @@ async function offer_certificate(place, accept, signal) {
 }
 
 /**
- * A login needs a quorum. Without one, the member serves a reduced health report to everyone.
+ * A login needs a quorum and a voter. Otherwise, the member serves a reduced health report to everyone.
  * @param {AbortSignal} signal
- * @returns {Promise<import('./api.js').Message>} whether authentication is `enabled`, or else the `health`
+ * @returns {Promise<import('./api.js').Message>} whether authentication is `enabled`, or else the `health` and `is_learner`
  */
 async function load_status(signal) {
   try {
     return await call('auth/status', {}, signal);
   } catch (error) {
-    if (!is_kind(error, 'no_quorum', 'timeout')) throw error;
-    return get('../health/report', signal);
+    if (!lacks_quorum(error)) throw error;
+    const report = await get('../health/report', signal);
+    observe_members(report);
+    return { ...report, is_learner: is_kind(error, 'learner') };
   }
 }
 
@@ -76,8 +79,10 @@ export function login_page({ note, log_in, go_on, signal }) {
   const certificate = el('div', 'certificate');
   const outage = el('div', 'page');
   /** @param {import('./api.js').Message} status */
-  function draw({ enabled, health }) {
-    redraw(outage, health && [warning('Logging in needs a quorum.'), show_health(health)]);
+  function draw({ enabled, health, is_learner }) {
+    const learner = new ApiError('learner');
+    const reason = is_learner ? warning(learner.message, member_advice(learner)) : warning('Logging in needs a quorum.');
+    redraw(outage, health && [reason, show_health(health)]);
     if (!health && !enabled) go_on(false);
   }
   keep_fresh({ load: load_status, draw, fail: () => fill(outage), interval_ms: kStatusMs, signal });
@@ -94,7 +99,7 @@ export function login_page({ note, log_in, go_on, signal }) {
  */
 export function login_dialog({ reason, name, log_in, signal }) {
   const close = () => dialog.close();
-  const note = el('div', '', warning(reason, ' What you have typed is kept.'));
+  const note = el('div', '', warning(reason, ` What you have typed is kept${name && ', unless another user logs in'}.`));
   /** @type {HTMLDialogElement} */
   const dialog = h('dialog', { class: 'login', 'aria-label': 'Log in again', onclose: () => dialog.remove() },
     el('h2', '', 'Log in again'), credentials_form(note, name, log_in, button('Cancel', close)));

@@ -1,7 +1,12 @@
 // The frame of the console: its sections, and the page for each address. Addresses have the form #/view/argument.
-// The overview and the key list load with the page; the other modules load on first use.
-import { by_id, draft, el, fill, h, lazy, may_discard, redraw, report } from './dom.js';
+// All modules load with the page, because the member may not answer later.
+import { show_access } from './access.js';
+import { end_calls } from './api.js';
+import { show_cluster } from './cluster.js';
+import { by_id, draft, el, fill, h, may_discard, redraw, report, withdraw_page_errors } from './dom.js';
+import { show_history } from './history.js';
 import { leave_keys, show_keys } from './keys.js';
+import { show_leases } from './leases.js';
 import { is_logged_in, show_login_form, start_login } from './login.js';
 import { show_overview } from './overview.js';
 
@@ -29,8 +34,9 @@ function leave_view() {
   draft.changed = () => false;
 }
 
-// Removes all that the user has seen.
+// Removes all that the user has seen or begun.
 function clear_page() {
+  end_calls();
   leave_view();
   leave_keys();
   for (const dialog of document.querySelectorAll('dialog')) dialog.close();
@@ -48,10 +54,10 @@ function clear_page() {
 function make_page(section, view, argument, signal) {
   if (section === 'overview') return show_overview(signal);
   if (section === 'keys') return show_keys(view, argument, signal);
-  if (section === 'history') return lazy(import('./history.js'), (module) => module.show_history(argument, signal));
-  if (section === 'cluster') return lazy(import('./cluster.js'), (module) => module.show_cluster(signal));
-  if (section === 'leases') return lazy(import('./leases.js'), (module) => module.show_leases(argument, signal));
-  if (section === 'access') return lazy(import('./access.js'), (module) => module.show_access(signal));
+  if (section === 'history') return show_history(argument, signal);
+  if (section === 'cluster') return show_cluster(signal);
+  if (section === 'leases') return show_leases(argument, signal);
+  if (section === 'access') return show_access(signal);
   return not_found();
 }
 
@@ -68,6 +74,7 @@ function draw_sections(current) {
 function show_page() {
   if (shown_address.startsWith('#/keys/')) list_position = { address: shown_address, top: window.scrollY };
   shown_address = location.hash;
+  withdraw_page_errors();
   const [, view = '', argument = ''] = location.hash.split('/');
   const section = kKeyViews.includes(view) ? 'keys' : view || 'overview';
   leave_view();
@@ -100,6 +107,10 @@ async function navigate() {
 window.addEventListener('hashchange', navigate);
 window.addEventListener('beforeunload', (event) => {
   if (draft.changed()) event.preventDefault();
+});
+// A key that is held down must not confirm the dialog that it has opened.
+window.addEventListener('keydown', (event) => {
+  if (event.repeat && event.key === 'Enter' && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault();
 });
 window.addEventListener('unhandledrejection', (event) => report(event.reason));
 start_login({ show_page, clear_page });

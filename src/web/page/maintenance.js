@@ -1,9 +1,10 @@
 // The overview's actions on the store and the cluster. Each asks for the present state when it begins.
 import { call } from './api.js';
-import { ask, button, buttons, el, field, h, notify, select } from './dom.js';
+import { ask, button, buttons, el, field, h, notify, open_dialog, select } from './dom.js';
 import { ApiError, is_kind, UnansweredWrite } from './errors.js';
 import { count, number, time_text } from './formats.js';
 import { leader_of, show_health } from './health.js';
+import { console_of } from './members.js';
 
 /** @typedef {import('./api.js').Message} Message */
 
@@ -56,9 +57,9 @@ export async function disarm_alarms() {
 /** @param {{name: string, clientURLs?: string[]}} leader */
 async function offer_console_of(leader) {
   const text = `Only the leader, ${leader.name}, can hand over. Use its console or etcdctl move-leader.`;
-  const url = leader.clientURLs?.find((one) => /^https?:\/\//.test(one));
+  const url = console_of(leader);
   if (!url) throw new Error(text);
-  if (await ask('Move the leader', el('p', '', text), 'Open its console')) location.assign(url + '/ui/');
+  if (await ask('Move the leader', el('p', '', text), 'Open its console')) location.assign(url);
 }
 
 export async function move_leader() {
@@ -72,7 +73,7 @@ export async function move_leader() {
     return;
   }
   const voters = states.filter(({ member, status }) => status && member !== leader && !member.isLearner);
-  if (voters.length === 0) throw new ApiError('no_quorum', 'No other voter is running.');
+  if (voters.length === 0) throw new Error('No other voter is running.');
   const options = voters.map(({ member }) => [member.ID, member.name]);
   const input = await ask('Move the leader', select('New leader', 'targetID', options), 'Move');
   if (!input) return;
@@ -92,9 +93,9 @@ export async function compare_data(signal) {
   /** @type {HTMLDialogElement} */
   const dialog = h('dialog', { class: 'comparison', 'aria-label': title, onclose: close },
     el('h2', '', title), compared < 2 && el('p', '', 'That takes two members that answer.'),
+    compared > 1 && el('p', '', health.is_data_equal ? 'Their data is equal.' : 'Their data was not found equal.'),
     el('p', 'about', `The state at ${time_text(Date.now())}:`), show_health(health),
     buttons(button('Close', () => dialog.close())));
   signal.addEventListener('abort', close);
-  document.body.append(dialog);
-  dialog.showModal();
+  await open_dialog(dialog);
 }

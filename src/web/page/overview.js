@@ -1,12 +1,15 @@
 // The start page: the server's health report with remedies, the backup, space, quotas and load.
 import { call, read, session } from './api.js';
 import { bytes_of, href, show } from './bytes.js';
-import { button, buttons, el, fact, h, name_of, quiet, redraw, withdraw_errors } from './dom.js';
+import { button, buttons, el, fact, h, name_of, quiet, redraw, table } from './dom.js';
 import { ApiError, is_kind } from './errors.js';
 import { duration, number, size, time_text } from './formats.js';
 import { keep_fresh } from './fresh.js';
 import { leader_of, show_health, show_unknown_health } from './health.js';
 import { compact, compare_data, disarm_alarms, move_leader } from './maintenance.js';
+import { observe_members } from './members.js';
+import { may } from './rights.js';
+import { download_snapshot } from './transfer.js';
 
 /** @typedef {import('./api.js').Message} Message */
 /** @typedef {import('./dom.js').Child} Child */
@@ -14,7 +17,7 @@ import { compact, compare_data, disarm_alarms, move_leader } from './maintenance
 
 const kHealthMs = 3000;
 const kLoadMs = 2000;
-// Adding up the folders reads the whole index. The pause between two sums is this many times as long as the last one took.
+// Adding up the folders reads the whole index. The pause between two sums is this many times as long as one takes.
 const kUsagePauseFactor = 30;
 const kUsageMsMax = 60000;
 const kRowsMax = 8;
@@ -60,29 +63,23 @@ function share(text, used, limit) {
   return [`${text(used)} of ${text(max)}`, meter];
 }
 
-/** @param {Message} answer of browse/members */
-function store_facts(answer) {
+/**
+ * @param {Message} answer of browse/members
+ * @param {boolean} is_current otherwise the leader and the backup may have changed
+ */
+function store_facts(answer, is_current) {
   /** @type {Message[]} */
   const states = answer.members;
   const own = states.find((state) => state.member.ID === answer.header.member_id)?.status;
   return el('dl', 'facts',
-    fact('Leader', leader_of(states)?.member.name || 'none'),
+    fact('Leader', is_current ? leader_of(states)?.member.name || 'none' : 'unknown'),
     fact('Revision', number(answer.header.revision)),
-    fact('Backup', backup_text(states)),
+    fact('Backup', is_current ? backup_text(states) : 'unknown'),
     restorable_range(states),
     fact('Space in use', own?.dbSize ? share(size, own.dbSizeInUse, own.dbSizeQuota) : 'unknown'));
 }
 
 // --- tables ---
-
-/**
- * @param {string[]} titles
- * @param {{key: string, cells: Child[]}[]} rows
- */
-function table(titles, rows) {
-  return el('table', '', el('tr', '', titles.map((title) => el('th', '', title))), rows.map(({ key, cells }) =>
-    h('tr', { 'data-key': key }, cells.map((cell, at) => h('td', { 'data-title': titles[at] }, cell)))));
-}
 
 /** @param {string | undefined} base64 */
 function folder_link(base64) {
@@ -154,7 +151,6 @@ function load_table({ folders = [], slowest = [], window_ms }) {
 
 // --- the page ---
 
-const save_snapshot = async () => (await import('./transfer.js')).download_snapshot();
 const placeholder = () => el('div', '', quiet('Loading…'));
 
 /**
@@ -174,16 +170,19 @@ function show_failure(place, error) {
 function follow_members(actions, signal) {
   const health = placeholder();
   const store = placeholder();
+  /** @type {Message | null} */
+  let last = null;
   /** @param {Message} answer */
   function draw(answer) {
-    const has_recovered = !answer.health.findings && !health.querySelector('.healthy');
-    if (has_recovered) withdraw_errors('unreachable', 'timeout', 'no_quorum', 'no_space');
+    last = answer;
+    observe_members(answer);
     redraw(health, show_health(answer.health));
-    redraw(store, store_facts(answer), session.root && actions());
+    redraw(store, store_facts(answer, true), session.root && actions());
   }
   /** @param {Error} error */
   function fail(error) {
     redraw(health, show_unknown_health(error));
+    if (last) redraw(store, store_facts(last, false), session.root && actions());
     show_failure(store, error);
   }
   const refresh = keep_fresh({ load: () => call('browse/members', {}, signal), draw, fail, interval_ms: kHealthMs, signal });
@@ -194,11 +193,12 @@ function follow_members(actions, signal) {
 function follow_usage(signal) {
   const usage = placeholder();
   const quotas = el('div', 'cards');
-  let took_ms = 0;
+  let took_ms = [0, 0]; // The shorter of the last two counts, because a member that has hung once is not slow.
   async function load() {
+    if (!may('READ', '\0', '\0')) throw new ApiError('denied');
     const began = performance.now();
     const answer = await read('browse/usage', {}, signal);
-    took_ms = performance.now() - began;
+    took_ms = [took_ms[1], performance.now() - began];
     return answer;
   }
   /** @param {Message} answer */
@@ -211,7 +211,7 @@ function follow_usage(signal) {
     show_failure(usage, error);
     if (is_kind(error, 'denied')) redraw(quotas);
   }
-  const interval_ms = () => Math.min(Math.max(kHealthMs, took_ms * kUsagePauseFactor), kUsageMsMax);
+  const interval_ms = () => Math.min(Math.max(kHealthMs, Math.min(...took_ms) * kUsagePauseFactor), kUsageMsMax);
   return { usage, quotas, refresh: keep_fresh({ load, draw, fail, interval_ms, signal }) };
 }
 
@@ -245,8 +245,9 @@ export function show_overview(signal) {
   }
   /** @returns {Child} */
   function actions() {
-    return buttons(change('Compact', compact), change('Disarm alarms', disarm_alarms), button('Download snapshot', save_snapshot),
-      change('Move leader', move_leader), button('Compare data', () => compare_data(signal)));
+    return buttons(change('Compact', compact), change('Disarm alarms', disarm_alarms),
+      button('Download snapshot', download_snapshot), change('Move leader', move_leader),
+      button('Compare data', () => compare_data(signal)));
   }
   /** @type {(title: string, body: Child) => Child} */
   const card = (title, body) => el('section', 'card', el('h2', '', title), body);

@@ -3,6 +3,7 @@
 import { call, session } from './api.js';
 import { bytes_of } from './bytes.js';
 import { is_kind } from './errors.js';
+import { forget_members, observe_members } from './members.js';
 
 /** @typedef {'READ' | 'WRITE'} Right */
 
@@ -58,6 +59,7 @@ function forget_grants() {
 export function forget_rights() {
   Object.assign(session, { user: '', auth: false, root: false });
   forget_grants();
+  forget_members();
 }
 
 /**
@@ -67,6 +69,7 @@ export function forget_rights() {
 export async function load_caller(signal) {
   const answer = await call('browse/members', { caller_only: true }, signal);
   signal?.throwIfAborted();
+  observe_members(answer);
   const caller = { user: answer.user ?? '', auth: Boolean(answer.auth_enabled), root: Boolean(answer.is_root) };
   if (caller.user !== session.user || caller.root !== session.root) forget_grants();
   Object.assign(session, caller);

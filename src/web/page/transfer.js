@@ -2,10 +2,8 @@
 // The page only orders the file and reports how it goes, so a download outlives the page.
 import { get, send, sleep } from './api.js';
 import { fill, h, notify } from './dom.js';
-import { error_for } from './errors.js';
+import { error_for, is_abort } from './errors.js';
 import { count, size } from './formats.js';
-
-export { import_folder } from './import.js';
 
 /** @typedef {{state: string, size: number, sent: number, keys: number, error: string}} Progress */
 
@@ -62,6 +60,7 @@ async function save(noun, query) {
     if (is_with_browser) h('a', { href: 'download?ticket=' + ticket, download: '' }).click();
     last = await follow(id, ['ready', 'sending'], draw_sending);
   } catch (error) {
+    if (is_abort(error)) throw error;
     const outcome = is_with_browser ? "may have failed: see the browser's list of downloads" : 'failed';
     throw new Error(`The download of the ${noun} ${outcome}. ${/** @type {Error} */ (error).message}`);
   } finally {
@@ -71,15 +70,22 @@ async function save(noun, query) {
   throw new Error(`The download of the ${noun} failed. ${kEndings[last.state] ?? error_for(last.error).message}`);
 }
 
+/**
+ * @param {string} text
+ * @param {boolean} is_local
+ */
+function notify_saved(text, is_local) {
+  if (!is_local) notify(text);
+  else notify(`${text} No quorum confirmed this member's copy, so the file may lack the latest writes.`, { kind: 'bad' });
+}
+
 /** @param {string} folder */
 export async function export_folder(folder) {
   const saved = await save('export', { file: 'export', prefix: btoa(folder) });
-  const text = `Exported ${count(saved.keys, 'key')}, ${size(saved.size)}.`;
-  if (!saved.is_local) notify(text);
-  else notify(`${text} No quorum confirmed this member's copy, so the file may lack the latest writes.`, { kind: 'bad' });
+  notify_saved(`Exported ${count(saved.keys, 'key')}, ${size(saved.size)}.`, saved.is_local);
 }
 
 export async function download_snapshot() {
   const saved = await save('snapshot', { file: 'snapshot' });
-  notify(`Snapshot downloaded, ${size(saved.size)}.`);
+  notify_saved(`Snapshot downloaded, ${size(saved.size)}.`, saved.is_local);
 }

@@ -5,6 +5,7 @@ import { ApiError, error_for } from './errors.js';
 
 /** @typedef {import('./api.js').Message} Message */
 /** @typedef {{count: number, names: string[]}} KeySample A number of keys, and the first few in base64. */
+/** @typedef {{folder: string, search: string, before: number}} DeletionQuery `before` 0 is no bound. */
 
 // The member sends a line several times a second, however long the work takes.
 const kListSilenceMs = 4000;
@@ -45,14 +46,13 @@ async function follow(path, { method, signal, silence_ms, on_progress }) {
 const escaped = (bytes) => bytes.replace(/\W/g, (byte) => '%' + hex2(byte));
 
 /**
- * The latest revisions between `after` and `before` that deleted keys in a folder. 0 is no bound.
- * @param {string} folder
- * @param {number} after
- * @param {number} before
+ * The latest revisions that deleted keys in a folder.
+ * @param {DeletionQuery} query
+ * @param {number} after only higher revisions
  * @param {AbortSignal} signal
  */
-export async function list_deletions(folder, after, before, signal) {
-  const path = `deletions?prefix=${escaped(folder)}&after=${after}&before=${before}`;
+export async function list_deletions({ folder, search, before }, after, signal) {
+  const path = `deletions?prefix=${escaped(folder)}&search=${escaped(search)}&after=${after}&before=${before}`;
   const list = await follow(path, { method: 'GET', signal, silence_ms: kListSilenceMs });
   if (list.error) throw list.error;
   return list;

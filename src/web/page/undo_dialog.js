@@ -1,6 +1,7 @@
 // The dialog of one undo: its preview, its progress, and whatever it has left undone.
+import { user_signal } from './api.js';
 import { bytes_of } from './bytes.js';
-import { button, buttons, el, h, name_of, notify, quiet, redraw, warning } from './dom.js';
+import { armed, button, buttons, el, h, name_of, notify, quiet, redraw, warning } from './dom.js';
 import { is_kind } from './errors.js';
 import { count, number } from './formats.js';
 import { apply_undo, preview_undo } from './undo_calls.js';
@@ -18,7 +19,6 @@ const kSkipped = {
   denied: 'No permission to write',
   too_large: 'Too large for a guarded write; read the value with etcdctl get --rev',
 };
-const kPrefixBytesMax = 1000; // It is sent in an address.
 const kLeaseWarning = 'Without a lease, a key never expires. That can block a lock or announce a service that is gone.';
 
 // --- texts ---
@@ -130,16 +130,18 @@ function is_within(plan, shown, drops_ended_leases) {
 export class UndoDialog {
   /**
    * @param {number} revision
-   * @param {Deleted} [deleted] nothing else is undone; without it, the whole revision is
+   * @param {string} prefix of the keys that are covered
+   * @param {Deleted} [deleted] the revision must still be this deletion
    */
-  constructor(revision, deleted) {
+  constructor(revision, prefix, deleted) {
     this.revision = revision;
     this.deleted = deleted;
-    this.prefix = deleted?.prefix.slice(0, kPrefixBytesMax) ?? '';
+    this.prefix = prefix;
     /** @type {Message | null} */
     this.shown = null; // the plan that the user has seen last
     this.title = `Undo revision ${revision}`;
     this.closing = new AbortController();
+    this.user = user_signal();
     this.is_writing = false;
     this.changed = 0; // keys, by all attempts
     this.has_lost_answer = false;
@@ -151,19 +153,19 @@ export class UndoDialog {
   on_close() {
     this.element.remove();
     this.closing.abort();
-    if (!this.is_writing) return;
-    const offer = { label: 'Review', run: () => void new UndoDialog(this.revision, this.deleted).preview() };
+    if (!this.is_writing || this.user.aborted) return;
+    const offer = { label: 'Review', run: () => void new UndoDialog(this.revision, this.prefix, this.deleted).preview() };
     notify(`The undo of revision ${this.revision} was stopped. Some or all keys may be back.`, { kind: 'bad', offer });
   }
 
   /**
    * @param {ChildList} content
-   * @param {HTMLElement | false} main_button
+   * @param {HTMLButtonElement | false} main_button
    * @param {string} close_label
    */
   draw(content, main_button, close_label) {
     const close = button(close_label, () => this.element.close());
-    redraw(this.element, el('h2', '', this.title), el('div', '', content), buttons(main_button, close));
+    redraw(this.element, el('h2', '', this.title), el('div', '', content), buttons(main_button && armed(main_button), close));
     // The focus never moves by itself to a button that writes.
     if (!this.element.contains(document.activeElement)) this.element.focus();
   }
@@ -233,6 +235,8 @@ export class UndoDialog {
       sample_lists(plan, kSkipped, (label, keys) => `Skips ${keys}. ${label}:`),
       this.lease_offer(plan, total, planned > 0 ? 'Undo, and restore these without a lease' : 'Restore without a lease'),
       scope_note(plan),
+      !this.deleted && this.prefix !== '' && quiet('This covers only ', el('code', '', name_of(this.prefix)),
+        '. To undo the revision in other folders too, choose it in the deletions of All keys.'),
     ];
     const confirm = planned > 0 && button('Undo', () => this.apply(false, total), is_destructive ? 'danger' : 'primary');
     this.draw(content, confirm, planned > 0 ? 'Cancel' : 'Close');
@@ -245,7 +249,7 @@ export class UndoDialog {
    */
   lease_offer(report, total, label) {
     return report.lease_ended.count > 0 &&
-      el('div', 'warning', el('p', '', kLeaseWarning), button(label, () => this.apply(true, total), 'danger'));
+      el('div', 'warning', el('p', '', kLeaseWarning), armed(button(label, () => this.apply(true, total), 'danger')));
   }
 
   /**

@@ -9,6 +9,8 @@ import { object_text, read_object } from './kubernetes.js';
 const kIndentLevelsMax = 40;
 const kIndentTotalMax = 20e6;
 
+export const kKubernetesForm = 'Kubernetes';
+
 const kRowBytes = 16;
 const kDigits = new TextEncoder().encode('0123456789abcdef');
 const kSpace = 0x20;
@@ -168,7 +170,7 @@ export function forms_of(bytes, hex_row_bytes = kRowBytes) {
   const forms = [];
   const object = read_object(bytes);
   const text = to_text(bytes);
-  if (object) forms.push(['Kubernetes', () => object_text(object)]);
+  if (object) forms.push([kKubernetesForm, () => object_text(object)]);
   if (text !== null && json_error(bytes) === '') forms.push(['JSON', () => indent_json(text)]);
   if (text !== null && is_printable(text)) forms.push(['Text', () => text]);
   forms.push(['Hex', () => hex_dump(bytes, hex_row_bytes)]);

@@ -6,12 +6,21 @@ import re
 import tempfile
 from pathlib import Path
 
+from selenium.webdriver.common.keys import Keys
+
 import harness
 from harness.auth_client import User, enable, text
 from harness.browser import NARROW, BrowserTest, ConsoleTest
 
 FAST_BCRYPT = "--bcrypt-cost=4"
 INVALID_TOKEN = "etcdserver: invalid auth token"
+GAP_BETWEEN_SECTIONS = """
+const texts = [...document.querySelectorAll('#sections a')].map((link) => {
+  const range = new Range();
+  range.selectNodeContents(link);
+  return range.getBoundingClientRect();
+});
+return Math.min(...texts.slice(1).map((text, at) => text.left - texts[at].right));"""
 
 
 def card(name):
@@ -185,6 +194,80 @@ class SimpleTokens(WithAuth):
         browser.click("Delete")
         browser.wait_for_no(f'[aria-label="Roles"] {card("eve")}')
 
+    def test_enter_twice_deletes_nothing(self):
+        browser = self.browser
+        self.root.add_user("twice")
+        self.enter("root")
+        browser.run("arguments[0].focus()", browser.find("button", "Delete", within=card("twice")))
+        browser.press(Keys.ENTER)
+        browser.find("button", "Delete", within="dialog")
+        browser.press(Keys.ENTER)
+        browser.wait_for_no("dialog")
+        browser.wait_for_no("[aria-busy]")
+        self.assertIn("twice", self.root.call("auth/user/list")["users"])
+
+    def test_a_grant_takes_nothing_away(self):
+        browser = self.browser
+        self.root.call("auth/role/add", name="readers")
+        self.root.grant("readers", "READ", "app/", "app0")
+        self.enter("root")
+        browser.click("Grant permission", within=card("readers"))
+        browser.find("select", "type").send_keys("write")
+        browser.type("key", "app/\n")
+        browser.wait_for(card("readers"), "read and write app/…")
+
+    def test_the_name_of_a_quota_is_no_name_for_a_role(self):
+        self.enter("root")
+        self.browser.click("Add role")
+        self.browser.type("name", "etcd-quota:x\n")
+        self.browser.wait_for("dialog[open]", "hold the quotas")
+        self.assertNotIn("etcd-quota:x", self.root.call("auth/role/list")["roles"])
+
+    def test_a_pending_dialog_does_not_reach_the_login_form(self):
+        browser = self.browser
+        self.enter("root", "overview/")
+        browser.wait_for(".health", "Healthy")
+        with self.proxy.hold_answer("browse/members", body="{}") as held:
+            browser.click("Compact")
+            held.wait()
+            browser.click("Log out")
+            browser.wait_for(".login")
+        self.proxy.slow("auth/status", 0).wait(2)
+        self.assertEqual(browser.all("dialog"), [])
+
+    def test_a_user_causes_no_stream_of_denials(self):
+        browser = self.browser
+        self.add_user("low")
+        self.enter("low", "overview/")
+        browser.wait_for(".card", "Space by folderYou do not have permission")
+        self.open(key_address("other/key"))
+        browser.wait_for(".key", "permission")
+        self.proxy.slow("auth/status", 0).wait(3)
+        asked = [path.rpartition("/")[2] for path, _ in self.proxy.requests]
+        self.assertEqual([asked.count(call) for call in ("usage", "traffic", "history")], [0, 0, 1])
+        self.root.put("other/key", "visible")
+        self.root.grant("low", "READ", "other/key")
+        browser.wait_for(".key pre", "visible")
+
+    def test_only_root_sees_the_clients(self):
+        self.add_user("leaky")
+        leaky = User(self.member, "leaky", "leaky")
+        self.enterContext(leaky.watch("leaky/key")).next()
+        self.enter("leaky", "cluster/")
+        self.browser.wait_for("main", "Only root sees the clients")
+        self.browser.click("Log out")
+        self.enter("root", "cluster/")
+        self.browser.wait_for(".clients td[data-title=User]", "leaky")
+        self.browser.screenshot("clients")
+
+    def test_the_sections_stay_apart_with_large_text(self):
+        browser = self.browser
+        self.enter("root")
+        browser.set_size(NARROW)
+        browser.run("document.documentElement.style.fontSize = '200%'")
+        self.assertGreater(browser.run(GAP_BETWEEN_SECTIONS), 8)
+        self.assertLessEqual(*browser.run("return [document.querySelector('header').scrollWidth, innerWidth]"))
+
     def test_typed_text_survives_other_clients_and_failures(self):
         browser = self.browser
         self.enter("root")
@@ -259,6 +342,20 @@ class Jwt(WithAuth):
         browser.click("Review changes")
         browser.click("Save")
         browser.wait_until("the value", lambda: self.root.get("bea/key") == "typed")
+
+    def test_another_user_gets_nothing_of_the_draft(self):
+        browser = self.browser
+        self.add_user("dan")
+        self.root.add_user("admin", "root")
+        self.root.put("secret/key", "old")
+        self.enter("admin", key_address("secret/key"))
+        browser.click("Edit")
+        browser.type("Value", "typed")
+        self.root.call("auth/user/changepw", name="admin", password="new")
+        browser.log_in("dan", "dan")
+        browser.wait_for("#session", "danLog out")
+        browser.wait_for(".health")
+        self.assertEqual((browser.all("textarea, dialog"), "secret" in browser.text()), ([], False))
 
     def test_a_tab_that_showed_another_page_is_logged_out_when_it_returns(self):
         browser = self.browser

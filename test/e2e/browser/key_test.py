@@ -2,13 +2,16 @@
 """The console's page of one key: its versions, its editor, and the form for a new key."""
 
 import base64
+import datetime
 import json
 import random
 import threading
 
 import harness
+from harness import stamps
 from harness.auth_client import User, enable, text
 from harness.browser import NARROW, ConsoleTest, address
+from harness.raw_grpc import field
 
 RECORD_COPIES = "navigator.clipboard.writeText = async (text) => { document.title = text; }"
 
@@ -164,6 +167,47 @@ class Versions(KeyTest):
             self.wait_until_saved()
             self.assertTrue(self.stored() == (old, 0))
 
+    def test_an_old_revision_comes_into_sight(self):
+        old = self.put("old")
+        for _ in range(15):
+            self.put("line\n" * 100)
+        self.open_key()
+        self.open_revision(old)
+        self.assertTrue(self.browser.is_in_sight(".key pre"))
+
+    def test_the_history_and_the_list_say_who_wrote_and_when(self):
+        self.put("v", lease=self.client.call("lease/grant", TTL=2)["ID"])
+        self.open_key()
+        self.browser.wait_for(".history .stamp", "lease ended")
+        self.put("again")
+        self.browser.wait_for(".rows .stamp", "by 127.0.0.1")
+        self.browser.wait_until("three changes", lambda: len(self.browser.all(".history time")) == 3)
+        shown = [datetime.datetime.fromisoformat(time) for time in self.browser.all(".history time", "datetime")]
+        recorded = [datetime.datetime.fromisoformat(change["time"]) for change in stamps.history(self.member, self.key)]
+        self.assertEqual(shown, recorded[::-1])
+        self.browser.screenshot("key-stamps")
+
+    def test_a_secret_stays_masked_in_a_restore(self):
+        self.key = "/registry/secrets/default/restored"
+        old = self.put('{"password": "hunter2"}')
+        self.put('{"password": "swordfish"}')
+        self.open_key()
+        self.open_revision(old)
+        self.click("Restore")
+        self.browser.wait_for(".editor", "Reveal secret")
+        self.assertNotRegex(self.browser.text(), "hunter2|swordfish")
+        self.click("Reveal secret")
+        self.browser.wait_for(".editor .diff", "hunter2")
+
+    def test_a_kubernetes_object_is_copied_as_it_is_shown(self):
+        self.put(b"k8s\0" + field(1, field(1, b"v1") + field(2, b"ConfigMap")) + field(2, field(1, field(1, b"settings"))))
+        self.open_key()
+        self.browser.wait_for(".key pre", "settings")
+        self.browser.run(RECORD_COPIES)
+        self.click("Copy")
+        self.browser.wait_for("#notices", "Copied.")
+        self.assertEqual(self.browser.driver.title.split(), self.browser.text(".key pre").split())
+
     def test_hexadecimal_rows_follow_the_width_of_the_window(self):
         self.put(bytes(range(64)))
         self.open_key()
@@ -234,6 +278,17 @@ class Editing(KeyTest):
         with self.proxy.lose_answer("kv/txn"):
             self.click("Save")
             self.browser.wait_for("#notices", "may still take effect")
+
+    def test_a_button_that_writes_takes_no_click_that_is_on_its_way(self):
+        self.open()
+        self.browser.watch_new_buttons()
+        self.edit("mine")
+        self.put("theirs")
+        self.click("Save", "Overwrite", "Delete")
+        self.browser.click("Delete", within="dialog")
+        self.browser.wait_for(".notice", "Undo")
+        writing = {one for one in self.browser.new_buttons() if one[0] in ("Save", "Overwrite", "Undo")}
+        self.assertEqual(writing, {("Save", True), ("Overwrite", True), ("Undo", True)})
 
     def test_a_save_is_repeated_after_a_lost_answer(self):
         self.edit("mine")

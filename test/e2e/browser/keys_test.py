@@ -38,7 +38,7 @@ class List(KeysTest):
     def test_a_search_finds_what_is_written_later(self):
         self.put_many("many/", 20_100)  # more than one call scans
         self.open(address("keys", "many/"))
-        self.browser.type("Search names", "needle")
+        self.browser.type("Search names", "needle ")
         self.browser.wait_until("the end of the search", lambda: self.browser.text(".list .end") == "0 keys found")
         self.client.put("many/00007needle")
         self.client.put("many/zneedle")
@@ -50,7 +50,7 @@ class List(KeysTest):
         self.browser.wait_until("the end of the search", lambda: self.browser.text(".list .end") == "0 keys found")
         revision = self.delete("many/00003")
         self.browser.wait_for(".list .end", "1 key found")
-        self.assertEqual(self.browser.all(".rows a"), [f"00003deleted at revision {revision}"])
+        self.assertEqual(self.browser.all(".rows .name, .rows .about"), ["00003", f"deleted at revision {revision}"])
         self.browser.wait_for(".deletions", "many/00003")
         self.browser.screenshot("keys-deleted")
 

@@ -72,6 +72,17 @@ class Leases(ConsoleTest):
         self.open("leases/xyz")
         self.browser.wait_for("main", "hexadecimal digits")
 
+    def test_a_page_begins_at_its_top_and_gives_way_when_it_is_empty(self):
+        for lease in range(1, 161):
+            self.grant(lease)
+        self.open("leases/")
+        self.browser.click("Next")
+        self.wait_for_rows(*range(101, 161))
+        self.browser.wait_until("the top", lambda: self.browser.run("return scrollY") == 0)
+        for lease in range(100, 161):
+            self.client.call("lease/revoke", ID=lease)
+        self.wait_for_rows(*range(1, 100))
+
     def test_a_revocation_names_its_keys_and_is_refused_if_more_come(self):
         self.grant(1, "/other")
         self.grant(-5)

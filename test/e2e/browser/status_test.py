@@ -2,8 +2,10 @@
 """The console's Overview, Cluster and History pages say only what they know."""
 
 import harness
+from harness.auth_client import User
 from harness.browser import NARROW, BrowserTest, ConsoleTest
 from harness.page_proxy import PageProxy
+from harness.raw_grpc import Connection, field
 
 OUTSIDE_OF_CARDS = """
 return [...document.querySelectorAll('.card td')]
@@ -108,6 +110,7 @@ class OneMember(ConsoleTest):
         self.member.get("/v3/maintenance/alarm", "POST", alarm)
         with self.proxy.fail("maintenance/alarm", "etcdserver: mvcc: database space exceeded", code=8, status=429):
             self.browser.wait_for(".health", "NOSPACE")
+            self.assertRegex(self.browser.text(".health"), "Compact discards the history")
             self.browser.click("Disarm alarms")
             self.browser.wait_for(".notice.bad", "The store is full")
         self.browser.click("Disarm alarms")
@@ -162,12 +165,32 @@ class OneMember(ConsoleTest):
         self.browser.wait_for(".health", "1 of 3 voters")
         cluster.start()
         self.wait_for_recovery("overview/")
-        self.assertEqual(self.browser.all(".health h1, .notice.bad"), ["Healthy"])
+        self.browser.wait_until("no error", lambda: self.browser.all(".health h1, .notice.bad") == ["Healthy"])
         self.browser.click("Compare data")
         self.browser.wait_for("dialog", "Data of 3 members compared")
+        self.assertIn("Their data is equal.", self.browser.text("dialog"))
         self.browser.click("Close")
         others[0].pause()  # The member that serves the page still answers, and names the one that hangs.
         self.browser.wait_for(".health", "2 of 3 voters")
+
+
+class Clients(BrowserTest):
+    def test_the_heaviest_client_of_any_member_comes_first(self):
+        cluster = self.enterContext(harness.Cluster())
+        serving, other, _ = cluster.members
+        for _ in range(30):
+            self.enterContext(User(other).watch("quiet")).next()
+        leaky = self.enterContext(Connection(other.client_url))
+        for _ in range(500):
+            leaky.start("/etcdserverpb.Lease/LeaseGrant", field(1, 600))
+        self.browser.open(serving, "cluster/")
+        self.browser.wait_for(".clients tr:nth-child(2) [data-title=Leases]", "500")
+        self.assertEqual(self.browser.text(".clients tr:nth-child(2) [data-title=Member]"), other.name)
+        self.assertEqual(len(self.browser.all(".clients [data-title=Member]")), 25)
+        self.assertIn("These are the heaviest", self.browser.text(".clients"))
+        self.browser.screenshot("cluster-clients")
+        self.browser.set_size(NARROW)
+        self.assertFalse(self.browser.overflows())
 
 
 class BehindPlainProxy(BrowserTest):

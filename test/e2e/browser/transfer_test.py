@@ -9,6 +9,7 @@ from pathlib import Path
 import harness
 from harness.auth_client import text
 from harness.browser import NARROW, BrowserTest, ConsoleTest, address
+from harness.key_store import KeyStore
 
 WRITING = "write=true"
 
@@ -68,6 +69,21 @@ class Import(Transfer):
         self.member.ctl("put", "view/00002", "v")
         self.browser.click("Import 9 keys")
         self.browser.wait_for(".notice", "Imported 8 keys and skipped 4.")
+
+    def test_a_lease_and_a_repeated_key_are_named_and_later_writes_stay(self):
+        store = KeyStore(self.member)
+        store.put("odd/00001", "leased", store.grant())
+        store.put("odd/00002", "last")
+        repeats = "".join(json.dumps({"key": f"odd/{number:05}", "value": "last"}) + "\n" for number in (0, 2))
+        self.choose("odd/", records("odd/", 3000) + repeats)
+        self.browser.wait_for("dialog", "Import 2,999 keys?")
+        for part in ("New: 2,998 keys", "lose their lease: 1 key\nodd/00001", "already: 1 key\nodd/00002", "2 lines"):
+            self.assertIn(part, self.browser.text("dialog"))
+        store.put("odd/02999", "theirs")
+        self.browser.click("Import 2,999 keys")
+        self.browser.wait_for(".notice.bad", "2,998 keys and skipped 2. Written after the preview, and left alone:odd/02999")
+        stored = store.values("odd/")
+        self.assertEqual([stored[f"odd/{number:05}"] for number in (0, 1, 2, 2999)], ["last", "v", "last", "theirs"])
 
     def test_an_error_in_the_last_line_is_found_before_any_write(self):
         self.choose("late/", records("late/", 2500) + "key,value\n")

@@ -63,13 +63,23 @@ class Notice(UndoCase):
         self.browser.wait_for(".notice", "Restored 301 keys.")
         self.assertEqual(self.store.values(self.folder), values)
 
-    def test_a_write_after_the_count_cancels_the_deletion(self):
+    def test_a_key_that_was_created_after_the_count_needs_another_choice(self):
         self.fill(2)
         self.ask_to_delete()
         self.store.put(self.folder + "late")
         self.browser.click("Delete 2 keys")
-        self.browser.wait_for(".notice.bad", "Nothing was deleted")
+        self.browser.wait_for("dialog", "Nothing was deleted")
         self.assertEqual(len(self.store.values(self.folder)), 3)
+        self.store.put(self.folder + "later")
+        self.browser.click("Delete anyway")
+        self.browser.wait_for(".notice", "Deleted 4 keys.")
+
+    def test_a_busy_key_does_not_keep_its_folder(self):
+        busy, _ = self.fill(2)
+        self.ask_to_delete()
+        self.store.put(busy, "again")
+        self.browser.click("Delete 2 keys")
+        self.browser.wait_for(".notice", "Deleted 2 keys.")
 
     def test_no_undo_is_offered_for_the_deletion_of_another_client(self):
         self.fill(2)
@@ -164,22 +174,52 @@ class Notice(UndoCase):
 
 
 class List(UndoCase):
-    def test_a_revision_is_previewed_and_undone_as_a_whole(self):
+    def test_a_revision_is_previewed_and_undone_in_its_folder(self):
         values = self.fill(8)
-        outside, created = self.folder[:-1] + "-outside", self.folder[:-1] + "-created"
-        self.store.put(outside, "old")
-        revision = self.store.txn(*map(delete_of, values), put_of(outside, "new"), put_of(created, "new"))
+        outside, changed, created = self.folder[:-1] + "-outside", self.folder + "changed", self.folder + "created"
+        self.store.put_all({outside: "old", changed: "old"})
+        revision = self.store.txn(*map(delete_of, [*values, outside]), put_of(changed, "new"), put_of(created, "new"))
         self.open_list()
         self.browser.wait_for(row_of(revision), "deleted 8 keys")
+        self.assertRegex(self.browser.text(row_of(revision) + " .stamp"), r"\d\d:\d\d:\d\d by 127.0.0.1")
         self.browser.screenshot("deletions")
+        self.browser.watch_new_buttons()
         self.browser.click("Undo", within=row_of(revision))
         self.browser.wait_for("dialog", "Brings back 8 keys")
-        self.assertRegex(self.browser.text("dialog"), r"(?s)Resets the value of 1 key:.*-outside.*Deletes 1 key:.*-created")
+        self.assertRegex(self.browser.text("dialog"), r"(?s)Resets the value of 1 key:.*/changed.*Deletes 1 key:.*/created")
+        self.assertIn("This covers only " + self.folder, self.browser.text("dialog"))
+        self.assertIn(("Undo", True), self.browser.new_buttons())
         self.browser.screenshot("undo-preview")
         self.assertEqual(self.store.revision(), revision)
         self.browser.click("Undo")
         self.browser.wait_for(".notice", "Restored 9 keys. Deleted 1 key")
-        self.assertEqual(self.store.values(self.folder[:-1]), values | {outside: "old"})
+        self.assertEqual(self.store.values(self.folder[:-1]), values | {changed: "old"})
+
+    def test_a_search_finds_a_mistake_behind_routine_deletions(self):
+        values = self.fill(9)
+        mistake = self.store.delete_prefix(self.folder)
+        for _ in range(45):
+            self.store.put(self.folder + "lock")
+            self.store.delete(self.folder + "lock")
+        self.open_list()
+        self.browser.type("Search deletions", "/000008 ")
+        self.wait_for_rows([mistake])
+        self.assertRegex(self.browser.text(row_of(mistake)), r"(?s)deleted 9 keys.*/000008")
+        self.browser.click("Undo", within=row_of(mistake))
+        self.browser.click("Undo", within="dialog")
+        self.browser.wait_for(".notice", "Restored 9 keys.")
+        self.assertEqual(self.store.values(self.folder), values)
+
+    def test_no_row_slides_under_the_pointer(self):
+        first, second = self.fill(2)
+        old = self.store.delete(first)
+        self.open_list()
+        self.browser.point_at(row_of(old) + " button")
+        new = self.store.delete(second)
+        self.browser.wait_for(".deletions", "Show newer deletions")
+        self.assertEqual(self.browser.all(ROW + ":hover", "data-key"), [str(old)])
+        self.browser.click("Show newer deletions")
+        self.wait_for_rows([new, old])
 
     def test_it_follows_another_client_and_searches_only_new_revisions(self):
         keys = list(self.fill(25))
@@ -260,7 +300,7 @@ class OtherHistory(BrowserTest):
         values = dict.fromkeys(("/p/a", "/q/a"), "old")
         KeyStore(member).put_all(values)
         revision = KeyStore(member).delete("/p/a")
-        self.browser.open(member, address("keys", "/p/"))
+        self.browser.open(member, address("keys", ""))
         self.browser.click("Deleted")
         self.browser.click("Undo", within=row_of(revision))
         self.browser.wait_for("dialog", "Brings back 1 key:/p/a")

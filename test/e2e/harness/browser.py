@@ -65,8 +65,9 @@ class Chromium:
 
     CERTIFICATES = ".pki/nssdb"
 
-    def __init__(self, home):
+    def __init__(self, home, accepts_any_server):
         options = webdriver.ChromeOptions()
+        options.accept_insecure_certs = accepts_any_server
         for argument in ("--headless", f"--window-size={WIDE},{HEIGHT + 200}", f"--user-data-dir={home}/profile",
                          "--no-proxy-server", "--disable-background-networking", "--disable-component-update", "--disable-gpu",
                          "--disable-dev-shm-usage", "--hide-scrollbars",
@@ -101,11 +102,11 @@ class Chromium:
 class Firefox:
     CERTIFICATES = "profile"
 
-    def __init__(self, home):
+    def __init__(self, home, accepts_any_server):
         (home / "profile").mkdir(exist_ok=True)
         options = webdriver.FirefoxOptions()
         options.binary_location = shutil.which("firefox-esr") or shutil.which("firefox")
-        options.accept_insecure_certs = False
+        options.accept_insecure_certs = accepts_any_server
         options.set_capability("unhandledPromptBehavior", "dismiss")  # It shows an alert for a download that fails early.
         for argument in ("-headless", "-profile", f"{home}/profile"):
             options.add_argument(argument)
@@ -144,14 +145,14 @@ class Firefox:
 class Browser:
     """A browser with a profile of its own. It trusts `authority` and presents the certificate `pair` to 127.0.0.1."""
 
-    def __init__(self, authority=None, pair=None):
+    def __init__(self, authority=None, pair=None, accepts_any_server=False):
         kind = {"chromium": Chromium, "firefox": Firefox}[os.environ.get("BROWSER") or "chromium"]
         self.home = Path(tempfile.mkdtemp(prefix="etcd-browser-"))
         self.downloads = self.home / "downloads"
         self.downloads.mkdir()
         if authority:
             import_certificates(self.home / kind.CERTIFICATES, authority, pair)
-        self.engine = kind(self.home)
+        self.engine = kind(self.home, accepts_any_server)
         self.driver = self.engine.driver
         self.driver.set_page_load_timeout(WAIT_SECONDS)
         self.seen_errors = []
@@ -247,6 +248,30 @@ class Browser:
     def click(self, label, within=None):
         """A link, button, summary or checkbox; see find()."""
         self.use(CLICKABLE, label, within, lambda element: element.click())
+
+    def point_at(self, selector):
+        webdriver.ActionChains(self.driver).move_to_element(self.find(selector)).perform()
+
+    def press(self, *keys):
+        """Sends keys to whatever has the focus."""
+        webdriver.ActionChains(self.driver).send_keys(*keys).perform()
+
+    def is_in_sight(self, selector):
+        return self.run("const { top, left } = document.querySelector(arguments[0]).getBoundingClientRect();"
+                        "return Boolean(document.elementFromPoint(left + 4, top + 4)?.closest(arguments[0]))", selector)
+
+    def watch_new_buttons(self):
+        """From now on, new_buttons() gives the label of each button that appears, and whether it is disabled at first."""
+        self.run("""
+            window.new_buttons = [];
+            const added = (records) => records.flatMap((record) => [...record.addedNodes])
+              .filter((node) => node.querySelectorAll)
+              .flatMap((node) => (node.matches('button') ? [node] : [...node.querySelectorAll('button')]));
+            new MutationObserver((records) => new_buttons.push(...added(records).map((one) => [one.textContent, one.disabled])))
+              .observe(document.body, { childList: true, subtree: true });""")
+
+    def new_buttons(self):
+        return {(label, is_disabled) for label, is_disabled in self.run("return new_buttons")}
 
     def type(self, label, text, within=None):
         """Replaces the text of a field by typing; see find(). A "\\n" presses Enter."""
