@@ -1,7 +1,7 @@
 // Elements, notices and dialogs. User data reaches the page only as text nodes, as the content security policy demands.
 import { user_signal } from './api.js';
 import { pieces } from './bytes.js';
-import { ApiError, is_abort, UnansweredWrite } from './errors.js';
+import { ApiError, is_abort, PartialWrite, UnansweredWrite } from './errors.js';
 
 /** @typedef {Node | string | number | false | null | undefined | ChildList} Child Null, undefined and false are skipped. */
 /** @typedef {Array<Child>} ChildList */
@@ -270,7 +270,8 @@ export function report(error, origin) {
   if (is_abort(error) || (error instanceof ApiError && error.kind === 'login')) return;
   const notice = notify(error instanceof Error ? error.message : String(error), { kind: 'bad' });
   if (origin) notice.dataset.origin = origin;
-  if (!(error instanceof UnansweredWrite)) notice.dataset.error = error instanceof ApiError ? error.kind : 'other';
+  if (error instanceof UnansweredWrite || error instanceof PartialWrite) return;
+  notice.dataset.error = error instanceof ApiError ? error.kind : 'other';
 }
 
 const notices = () => /** @type {HTMLElement[]} */ ([...by_id('notices').children]);

@@ -78,6 +78,9 @@ export class UnansweredWrite extends ApiError {
   }
 }
 
+/** Work that has ended after some of its writes. That stays worth knowing too. */
+export class PartialWrite extends Error {}
+
 /**
  * The error for the reason why a member's process runs and does not serve.
  * @param {string} reason

@@ -2,8 +2,8 @@
 // whole file is sent twice: to check it for the preview, and then to write it.
 import { send } from './api.js';
 import { bytes_of, show } from './bytes.js';
-import { ask, button, buttons, el, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
-import { ApiError, error_for, is_abort } from './errors.js';
+import { armed, ask, button, buttons, el, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
+import { ApiError, error_for, is_abort, PartialWrite } from './errors.js';
 import { count, number, size } from './formats.js';
 import { sample_list } from './undo_dialog.js';
 
@@ -34,7 +34,7 @@ const kEffectLabels = {
   made_permanent: 'Overwritten, and made permanent: they lose their lease',
   unreadable: 'New or overwritten (you may not read them)',
   unchanged: 'Skipped, because they have this value already',
-  written_since: 'Skipped, because they were written after the preview',
+  written_since: 'Skipped, because they have changed since the preview',
   leased: 'Skipped, because they had a lease',
   outside: 'Skipped, because they are outside this folder',
 };
@@ -125,8 +125,8 @@ async function send_piece({ file, folder, encoding, leased }, writes, pass, piec
 function open_progress(title) {
   const text = h('p', { role: 'status' });
   const bar = h('progress', { 'aria-label': title });
-  const content = [el('h2', '', title), text, bar, buttons(button('Stop', stop))];
-  const dialog = h('dialog', { 'aria-label': title, oncancel: stop }, content);
+  const content = [el('h2', '', title), text, bar, buttons(armed(button('Stop', stop)))];
+  const dialog = h('dialog', { 'aria-label': title, tabindex: '-1', oncancel: stop }, content);
   const progress = { text, bar, dialog, is_stopped: false };
   /** @param {Event} event */
   function stop(event) {
@@ -136,6 +136,7 @@ function open_progress(title) {
   }
   document.body.append(dialog);
   dialog.showModal();
+  dialog.focus();
   return progress;
 }
 
@@ -239,9 +240,9 @@ export async function import_folder(folder) {
   const keys = count(written(checked), 'key');
   if (!(await ask(`Import ${keys}?`, preview(checked), `Import ${keys}`, written(checked) > checked.keys.new.count))) return;
   const pass = await send_file(source, checked);
-  if (pass.bytes < source.file.size) throw new Error(stop_text(pass));
+  if (pass.bytes < source.file.size) throw new PartialWrite(stop_text(pass));
   const text = `Imported ${count(written(pass), 'key')}` + (skipped(pass) > 0 ? ` and skipped ${number(skipped(pass))}.` : '.');
   const { count: spared, names } = pass.keys.written_since;
   if (spared === 0) notify(text);
-  else notify([text, ' Written after the preview, and left alone:', sample_list({ count: spared, names })], { kind: 'bad' });
+  else notify([text, ' Changed since the preview, and left alone:', sample_list({ count: spared, names })], { kind: 'bad' });
 }

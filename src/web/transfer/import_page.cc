@@ -17,6 +17,7 @@
 #include "web/gateway.h"
 #include "web/rest/rest_request.h"
 #include "web/user_calls.h"
+#include "wire/etcd_errors.h"
 
 namespace web {
 namespace {
@@ -77,6 +78,7 @@ struct ImportLines {
     mvccpb::KeyValue pair;
     ImportEffect effect;
     uint64_t line;
+    int64_t stored_revision = 0;  // 0: the key is absent
   };
   std::vector<Record> selected, left_out;  // No key is selected twice.
   size_t lines = 0, bytes = 0;
@@ -203,6 +205,25 @@ class PieceImport {
     return stored.lease() != 0 ? ImportEffect::kMadePermanent : ImportEffect::kOverwritten;
   }
 
+  // Of keys that are absent, those that the check has seen were deleted since. After a compaction, nothing tells that.
+  asio::awaitable<Status> spare_deleted(const std::vector<ImportLines::Record*>& absent) const {
+    if (query_.checked_at == 0) co_return Status();
+    etcdserverpb::TxnRequest request;
+    for (const ImportLines::Record* record : absent) {
+      etcdserverpb::RangeRequest& range = *request.add_success()->mutable_request_range();
+      range.set_key(record->pair.key());
+      range.set_revision(query_.checked_at);
+      range.set_count_only(true);
+    }
+    etcdserverpb::TxnResponse response;
+    const Status status = co_await transact(request, response);
+    if (!status.ok()) co_return wire::etcd_errors::kCompacted.matches(status) ? Status() : status;
+    for (int i = 0; ImportLines::Record * record : absent) {
+      if (response.responses(i++).response_range().count() > 0) record->effect = ImportEffect::kWrittenSince;
+    }
+    co_return Status();
+  }
+
   // Finds the keys that exist, and fails if the user may not write one that needs it.
   asio::awaitable<Status> compare(ImportLines& batch) {
     etcdserverpb::TxnRequest request;
@@ -218,8 +239,12 @@ class PieceImport {
     if (revision_ == 0) revision_ = response.header().revision();
     for (size_t i = 0; i < asked.size(); ++i) {
       const auto& found = response.responses(static_cast<int>(i)).response_range().kvs();
-      if (!found.empty()) asked[i]->effect = effect_on(found[0], asked[i]->pair);
+      if (found.empty()) continue;
+      asked[i]->effect = effect_on(found[0], asked[i]->pair);
+      asked[i]->stored_revision = found[0].mod_revision();
     }
+    std::erase_if(asked, [](const ImportLines::Record* record) { return record->effect != ImportEffect::kNew; });
+    if (Status read = co_await spare_deleted(asked); !read.ok()) co_return read;
     for (const ImportLines::Record& record : batch.selected) {
       if (!needs_put(record) || may(auth::Right::kWrite, record.pair.key())) continue;
       co_return client::error_at_line(record.line, Status(Code::kPermissionDenied, "you may not write its key"));
@@ -238,8 +263,7 @@ class PieceImport {
       etcdserverpb::Compare& guard = *request.add_compare();
       guard.set_key(record.pair.key());
       guard.set_target(etcdserverpb::Compare::MOD);
-      guard.set_result(etcdserverpb::Compare::LESS);
-      guard.set_mod_revision(std::min(query_.checked_at, INT64_MAX - 1) + 1);
+      guard.set_mod_revision(record.stored_revision);
     }
     etcdserverpb::TxnResponse response;
     const Status status = co_await transact(request, response);

@@ -81,7 +81,7 @@ class Import(Transfer):
             self.assertIn(part, self.browser.text("dialog"))
         store.put("odd/02999", "theirs")
         self.browser.click("Import 2,999 keys")
-        self.browser.wait_for(".notice.bad", "2,998 keys and skipped 2. Written after the preview, and left alone:odd/02999")
+        self.browser.wait_for(".notice.bad", "2,998 keys and skipped 2. Changed since the preview, and left alone:odd/02999")
         stored = store.values("odd/")
         self.assertEqual([stored[f"odd/{number:05}"] for number in (0, 1, 2, 2999)], ["last", "v", "last", "theirs"])
 
@@ -98,6 +98,7 @@ class Import(Transfer):
         with self.proxy.hang("line=2049&leased=false&" + WRITING):
             self.start_import("stop/")
             self.browser.wait_for("dialog", "2,048 keys, ")
+            self.assertEqual(self.browser.driver.switch_to.active_element.tag_name, "dialog")  # Enter stops nothing.
             self.browser.screenshot("import-progress")
             self.browser.click("Stop")
         self.browser.wait_for(".notice.bad", "stopped at line 4097, after it wrote 4,096 keys. To continue")
@@ -107,6 +108,7 @@ class Import(Transfer):
         with self.proxy.lose_answer("line=2049&leased=false&" + WRITING):
             self.start_import("lost/")
             self.browser.wait_for(".notice.bad", "after it wrote 2,048 keys. Some of the next keys may have been written too.")
+        self.assertEqual(self.browser.all(".notice.bad", "data-error"), [None])  # Leaving the page does not remove it.
         self.choose("lost/", records("lost/", 4200))
         self.browser.wait_for("dialog", "Import 104 keys?")
         self.member.restart()

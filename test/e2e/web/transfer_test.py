@@ -154,6 +154,13 @@ class Import(Case):
         stored = KeyStore(self.member).values("f/")
         self.assertEqual(stored, dict.fromkeys(keys, "file") | dict.fromkeys(keys[::5], "theirs"))
 
+    def test_a_key_that_was_deleted_after_the_check_stays_deleted(self):
+        store = KeyStore(self.member)
+        checked_at = store.put("f/deleted")
+        store.delete("f/deleted")
+        done = self.page.send_file(lines_of([("f/deleted", "v"), ("f/new", "v")]), write="true", checked_at=checked_at)
+        self.assertEqual((done, store.values()), (({"new": 1, "written_since": 1}, None), {"f/new": "v"}))
+
     def test_large_values(self):
         large = lines_of((f"f/{n}", "x" * 1_500_000) for n in range(2))
         self.assertEqual(self.page.send_file(large + RECORDS.encode(), write="true"), ({"new": 4}, None))
