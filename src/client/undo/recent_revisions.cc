@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "client/stamp_text.h"
@@ -46,9 +47,11 @@ class Summarizer {
     return {};
   }
 
+  // Events that are added after this count for these revisions even if they do not match.
   Summaries take() {
     settle();
-    return std::move(summaries_);
+    for (const auto& [revision, summary] : summaries_) matched_.insert(revision);
+    return std::exchange(summaries_, {});
   }
 
  private:
@@ -57,13 +60,15 @@ class Summarizer {
   }
 
   void settle() {
-    summaries_.erase(std::exchange(unmatched_, 0));
+    if (!matched_.contains(unmatched_)) summaries_.erase(unmatched_);
+    unmatched_ = 0;
     if (summaries_.size() > limit_) summaries_.erase(summaries_.begin());
   }
 
   const std::string search_;
   const size_t limit_;
   Summaries summaries_;
+  std::set<int64_t> matched_;
   int64_t unmatched_ = 0;  // the revision that was begun last, until one of its events matches
 };
 
@@ -71,12 +76,16 @@ asio::awaitable<Result<Summaries>> summarize_revisions(History& history, const R
                                                        int64_t last, size_t limit) {
   Summarizer summarizer(query.search, limit);
   const History::Visit visit = std::bind_front(&Summarizer::add, &summarizer);
-  for (const KeySpan& keys : query.keys) {
-    EventQuery events{keys, first, last, query.only_deletes, /*with_stamps=*/!query.search.empty()};
-    const Status status = co_await history.events(std::move(events), visit);
-    if (!status.ok()) co_return status;
+  Summaries summaries;
+  // A revision may match only in a later span, when its events in the earlier ones are gone.
+  for (int passes = !query.search.empty() && query.keys.size() > 1 ? 2 : 1; passes > 0; --passes) {
+    for (const KeySpan& keys : query.keys) {
+      EventQuery events{keys, first, last, query.only_deletes, /*with_stamps=*/!query.search.empty()};
+      const Status status = co_await history.events(std::move(events), visit);
+      if (!status.ok()) co_return status;
+    }
+    summaries = summarizer.take();
   }
-  Summaries summaries = summarizer.take();
   if (!query.with_stamps) co_return summaries;
   std::vector<KeyAt> keys;
   for (const auto& [revision, summary] : summaries) keys.push_back({summary.first_key, revision});

@@ -1,5 +1,6 @@
 #include "web/undo/undo_pages.h"
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <string>
@@ -139,7 +140,10 @@ class UndoPages::Run {
     if (!user.ok()) co_return explain(user.status());
     user_ = std::move(*user);
     if (Status found = find_readable_keys(); !found.ok()) co_return found;
-    if (running_.size() >= (is_list() ? kListsMax : kUndosMax)) co_return member::errors::too_many_requests();
+    // A search is sent anew for each typed character. A list that nobody awaits ends before it holds any memory.
+    const auto has_place = [](const Run* run) { return !run->is_list() || !run->call_->closed(); };
+    const auto taken = static_cast<size_t>(std::ranges::count_if(running_, has_place));
+    if (taken >= (is_list() ? kListsMax : kUndosMax)) co_return member::errors::too_many_requests();
     running_.push_back(this);
     co_return Status();
   }
@@ -197,6 +201,7 @@ class UndoPages::Run {
   static asio::awaitable<void> send_progress(std::shared_ptr<Run> self) {
     while (!self->is_done_) {
       (void)self->call_->try_write(base::flat_json({{"keys", self->report_.counts.total()}}) + "\n");
+      if (self->call_->closed()) self->turn_.notify();
       self->progress_timer_.expires_after(kUndoProgressInterval);
       co_await net::await_expiry(self->progress_timer_);
     }

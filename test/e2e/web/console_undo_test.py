@@ -135,6 +135,18 @@ class UndoRoutes(unittest.TestCase):
         peak_kib = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.member.process.pid}/status").read_text())[1])
         self.assertLess(peak_kib << 10, LIMIT)
 
+    def test_abandoned_searches_keep_no_places(self):
+        self.start("--max-txn-ops=5000")
+        self.store.put_all({f"/many/{number:06}": "v" for number in range(50_000)}, per_txn=5000)
+        self.store.delete_prefix("/many/")
+        _, awaited = self.begin("deletions", search="absent")
+        for _ in range(12):
+            connection, response = self.begin("deletions", search="absent")
+            self.assertEqual(response.status, 200)
+            response.close()
+            connection.close()
+        self.assertEqual(json.loads(awaited.read().splitlines()[-1])["deletions"], [])
+
     def test_odd_requests_are_refused(self):
         self.start()
         for method, path, headers, status in [
@@ -156,6 +168,7 @@ class UndoRoutes(unittest.TestCase):
         root.add_user("some", "some")
         user = auth_client.User(self.member, "some", "some")
         self.assertEqual(self.deletions(user, prefix="/p/"), [(mistake, 2, ["/p/read", "/p/write"])])
+        self.assertEqual(self.deletions(user, prefix="/p/", search="write"), self.deletions(user, prefix="/p/"))
         self.assertEqual(self.begin("deletions", user, prefix="/p/h")[1].status, 403)
         self.assertTrue(self.report("deletions", user, prefix="/p/w")["covers_all"])
         plan = self.report("preview", user, revision=mistake)
