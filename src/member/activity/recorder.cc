@@ -28,6 +28,7 @@ constexpr base::Duration kSampleSpanMin = std::chrono::seconds(1);
 constexpr base::Duration kSampleSpanMax = 2 * ActivityLog::kSampleInterval;
 constexpr base::Duration kProcessMeasurementLead = std::chrono::seconds(1);  // before the sample ends
 constexpr base::Duration kPauseReportedMin = std::chrono::seconds(3);        // The peers' streams may have timed out.
+constexpr base::Duration kReconnectionTime = std::chrono::seconds(5);
 constexpr std::string_view kMethodsWithFailures[] = {"/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put",
                                                      "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
                                                      "/etcdserverpb.Lease/LeaseGrant"};
@@ -126,21 +127,19 @@ void ActivityRecorder::record_repairs() {
 }
 
 // After this process has been frozen, the peers seem lost, although they were there all the time.
-void ActivityRecorder::record_own_pause(const ClusterView& before) {
+void ActivityRecorder::record_own_pause() {
   const base::Instant began = std::exchange(viewed_at_, now());
   if (now() - began < kPauseReportedMin) return;
   const auto seconds = std::chrono::round<std::chrono::seconds>(now() - began);
   const std::string text = std::format("{} did not run for {} s", parts_.config.name, seconds.count());
   base::log::notice(text);
   activity_.add(began, {historypb::Event::CONNECTION, text, ""});
-  for (const auto& [id, member] : before.members) {
-    if (!member.is_lost) ever_reached_.erase(id);
-  }
+  reconnected_by_ = now() + kReconnectionTime;
 }
 
 void ActivityRecorder::record_changes() {
   if (!view_) return;
-  record_own_pause(*view_);
+  record_own_pause();
   ClusterView view = current_view();
   for (ActivityLog::Event& event : events_between(*view_, view)) {
     base::log::notice(event.text);
@@ -157,7 +156,9 @@ ClusterView ActivityRecorder::current_view() {
     // The kernel keeps the streams of a frozen member open, and only its silence shows.
     const bool is_reached = id == parts_.consensus.id() || (peers != nullptr && peers->reaches(id) && peers->is_linked(id));
     if (is_reached) ever_reached_.insert(id);
-    view.members[id] = {member.name, member.is_learner, !is_reached && ever_reached_.contains(id)};
+    const bool was_lost = view_ && view_->members.contains(id) && view_->members.at(id).is_lost;
+    const bool may_be_lost = ever_reached_.contains(id) && (was_lost || now() >= reconnected_by_);
+    view.members[id] = {member.name, member.is_learner, !is_reached && may_be_lost};
   }
   return view;
 }

@@ -71,7 +71,7 @@ class ActivityRecorder {
   base::Instant now() const;
   void poll();
   void record_repairs();
-  void record_own_pause(const ClusterView& before);
+  void record_own_pause();
   void record_changes();
   ClusterView current_view();
   void measure_process();
@@ -86,6 +86,7 @@ class ActivityRecorder {
   Reading last_;
   std::optional<ClusterView> view_;  // nullopt: not ready yet
   base::Instant viewed_at_{};
+  base::Instant reconnected_by_{};  // after a pause of this process
   std::set<base::NodeId> ever_reached_;
   uint64_t repairs_recorded_ = 0;
 

@@ -248,7 +248,7 @@ export async function* watch(range, signal, next = 0) {
       throw new ApiError('unreachable');
     } catch (error) {
       if (pause.signal.aborted) continue;
-      if (!is_kind(error, 'unreachable', 'timeout', 'starting', 'no_quorum')) throw error;
+      if (!is_kind(error, 'unreachable', 'timeout', 'starting', 'no_quorum', 'learner')) throw error;
       yield { events: [], problem: /** @type {ApiError} */ (error) };
       await sleep(kRetryMs, signal);
     } finally {

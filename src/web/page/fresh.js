@@ -3,7 +3,7 @@ import { last_read, sleep, visible } from './api.js';
 import { by_id, el, redraw } from './dom.js';
 import { ApiError, is_kind } from './errors.js';
 import { duration } from './formats.js';
-import { member_advice, observe_failure } from './members.js';
+import { is_at_learner, member_advice, observe_failure } from './members.js';
 
 /**
  * @typedef {object} Source
@@ -33,7 +33,7 @@ function doubt() {
     const { problem } = failing[0];
     return [problem?.message, age && ` What is shown is ${age} old.`, member_advice(problem)];
   }
-  const { problem } = last_read;
+  const problem = last_read.problem ?? (sources.size > 0 && is_at_learner() ? new ApiError('learner') : null);
   return problem && [problem.message, ' Its local copy is shown, and may be out of date.', member_advice(problem)];
 }
 

@@ -21,6 +21,8 @@ export function console_of(member) {
   return url && url + '/ui/';
 }
 
+export const is_at_learner = () => Boolean(known.own?.isLearner);
+
 /**
  * Keeps the members of an answer of browse/members, and ends the notices whose cause it no longer shows.
  * @param {Message} answer
@@ -32,6 +34,7 @@ export function observe_members({ members = [], header, has_leader, has_space })
   // One call can time out on a sound member. Its notice stays, or the user might take the call for done.
   if (has_leader && has_failed) withdraw_errors('unreachable', 'timeout');
   if (has_leader) withdraw_errors('no_quorum', 'starting');
+  if (known.own && !is_at_learner()) withdraw_errors('learner');
   if (has_space) withdraw_errors('no_space');
   has_failed = !has_leader;
 }

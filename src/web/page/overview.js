@@ -8,7 +8,7 @@ import { keep_fresh } from './fresh.js';
 import { leader_of, show_health, show_unknown_health } from './health.js';
 import { compact, compare_data, disarm_alarms, move_leader } from './maintenance.js';
 import { observe_members } from './members.js';
-import { may } from './rights.js';
+import { knows_grants, may } from './rights.js';
 import { download_snapshot } from './transfer.js';
 
 /** @typedef {import('./api.js').Message} Message */
@@ -195,7 +195,8 @@ function follow_usage(signal) {
   const quotas = el('div', 'cards');
   let took_ms = [0, 0]; // The shorter of the last two counts, because a member that has hung once is not slow.
   async function load() {
-    if (!may('READ', '\0', '\0')) throw new ApiError('denied');
+    // The call needs all keys, and its denial would be a line in the audit log.
+    if (knows_grants() && !may('READ', '\0')) throw new ApiError('denied');
     const began = performance.now();
     const answer = await read('browse/usage', {}, signal);
     took_ms = [took_ms[1], performance.now() - began];

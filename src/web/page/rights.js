@@ -44,6 +44,8 @@ export function may_some(right, key, end) {
 let grants_revision = null;
 let announced = '';
 
+export const knows_grants = () => grants_revision !== null;
+
 function announce() {
   const current = JSON.stringify([session.user, session.auth, session.root, session.rights]);
   if (current === announced) return;

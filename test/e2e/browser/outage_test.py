@@ -11,7 +11,7 @@ from harness import auth_client, certificates
 from harness.browser import Browser, BrowserTest, ConsoleTest
 from harness.store_damage import wait_for_line
 
-EVENTS = "return [...document.querySelector('.log').children].map((li) => [li.firstChild.textContent, li.lastChild.textContent])"
+EVENTS = "return [...document.querySelector('.log').children].map((e) => [e.firstChild.textContent, e.lastChild.textContent])"
 
 
 def consoles(members):
@@ -74,6 +74,9 @@ class ThreeMembers(BrowserTest):
         browser.wait_for("#stale", "This member is a learner")
         self.assertEqual(browser.all("#stale a", "href"), consoles(voters))
         self.assertNotIn("quorum", browser.text("#stale"))
+        browser.click("Leases")
+        browser.wait_for("main", "0 leases")
+        self.assertIn("This member is a learner", browser.text("#stale"))
         auth_client.enable(self.serving)
         browser.wait_for(".login")
         browser.wait_for("main .warning", "This member is a learner")
@@ -97,6 +100,18 @@ class ThreeMembers(BrowserTest):
         paused_at, = (datetime.datetime.fromisoformat(when) for when, text in events if "did not run" in text)
         self.assertLess(abs(paused_at - began), datetime.timedelta(seconds=4))
         self.assertEqual({text.split()[0] for _, text in events if "reachable" in text}, {name})
+
+    def test_the_history_has_the_peers_that_died_during_a_freeze(self):
+        self.cluster.wait_for_streams()
+        self.browser.open(self.serving, "history/")
+        self.browser.wait_for(".log", "started")
+        self.serving.pause()
+        for member in self.others:
+            member.kill()
+        time.sleep(6)  # Its streams must time out.
+        self.serving.resume()
+        for member in self.others:
+            self.browser.wait_for(".log", f"{member.name} is unreachable")
 
 
 class WaitingMember(BrowserTest):
