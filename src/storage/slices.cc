@@ -9,9 +9,7 @@ constexpr int kPrefixBits = 8 * static_cast<int>(Slices::kPrefixBytes);
 
 }  // namespace
 
-Slices::Slices(const Engine& engine, uint64_t bytes_max) : engine_(engine), bytes_max_(bytes_max) {
-  parts_.push_back({0, Number{1} << kPrefixBits});
-}
+Slices::Slices(const Engine& engine, uint64_t bytes_max) : engine_(engine), bytes_max_(bytes_max) {}
 
 std::string Slices::to_key(Number number) {
   // Above every key of the store: no bucket has the byte 0xff.
@@ -22,27 +20,18 @@ std::string Slices::to_key(Number number) {
 }
 
 std::optional<Slices::Range> Slices::next() {
-  while (!parts_.empty()) {
-    const Part part = parts_.back();
-    parts_.pop_back();
-    Range range{to_key(part.begin), to_key(part.limit)};
-    const uint64_t bytes = engine_.range_bytes(range.begin, range.limit);
-    if (bytes == 0) continue;
-    const Number middle = part.begin + (part.limit - part.begin) / 2;
-    if (bytes <= bytes_max_ || middle == part.begin) {
-      // Sizes are counted in whole blocks, so a part without bytes may have rows. It goes with a neighbour.
-      const std::string end = to_key(Number{1} << kPrefixBits);
-      if (engine_.range_bytes(range.limit, end) == 0) {
-        range.limit = end;
-        parts_.clear();
-      }
-      range.begin = std::exchange(covered_to_, range.limit);
-      return range;
-    }
-    parts_.push_back({middle, part.limit});
-    parts_.push_back({part.begin, middle});
+  constexpr Number kEnd = Number{1} << kPrefixBits;
+  const auto bytes_in = [this](Number begin, Number limit) { return engine_.range_bytes(to_key(begin), to_key(limit)); };
+  if (covered_to_ == kEnd || bytes_in(covered_to_, kEnd) == 0) return std::nullopt;
+  Number limit = covered_to_;
+  for (Number too_far = kEnd + 1; too_far - limit > 1;) {
+    const Number middle = limit + (too_far - limit) / 2;
+    (bytes_in(covered_to_, middle) <= bytes_max_ ? limit : too_far) = middle;
   }
-  return std::nullopt;
+  if (limit < kEnd && bytes_in(covered_to_, limit) == 0) ++limit;  // The next rows cannot be told apart.
+  // Sizes are counted in whole blocks, so a rest without bytes may have rows.
+  if (limit < kEnd && bytes_in(limit, kEnd) == 0) limit = kEnd;
+  return Range{to_key(std::exchange(covered_to_, limit)), to_key(limit)};
 }
 
 }  // namespace storage

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "storage/engine.h"
 
@@ -19,8 +18,9 @@ class Slices {
 
   // `engine` outlives this.
   Slices(const Engine& engine, uint64_t bytes_max);
+  // Each range is as long as it may be, because a rewrite also takes the tables at both of its ends.
   // The next range that has bytes, of at most `bytes_max` if its keys differ in their first kPrefixBytes; nullopt: the end.
-  // Blocks as Engine::range_bytes does: some microseconds for each of at most 8 * kPrefixBytes halvings.
+  // Blocks as Engine::range_bytes does: some microseconds for each of 8 * kPrefixBytes halvings.
   std::optional<Range> next();
 
   // A bucket's byte and a revision's main number: what tells the rows of a big store apart.
@@ -29,15 +29,11 @@ class Slices {
  private:
   // Keys are compared as numbers made of their first bytes.
   using Number = unsigned __int128;
-  struct Part {
-    Number begin, limit;
-  };
   static std::string to_key(Number number);
 
   const Engine& engine_;
   const uint64_t bytes_max_;
-  std::vector<Part> parts_;  // what is left, the last part first
-  std::string covered_to_ = to_key(0);  // the limit of the last range
+  Number covered_to_ = 0;  // the limit of the last range
 };
 
 }  // namespace storage

@@ -54,7 +54,7 @@ TEST_CASE("slices: a store of many revisions is cut into neighbouring pieces of 
   const uint64_t bytes_max = 20'000;
   const auto ranges = all(engine, bytes_max);
   CHECK(ranges.size() >= total / bytes_max);
-  CHECK(ranges.size() <= 4 * total / bytes_max);
+  CHECK(ranges.size() <= total / bytes_max + 2);
   for (size_t i = 0; i < ranges.size(); ++i) {
     CHECK(ranges[i].begin < ranges[i].limit);
     if (i > 0) CHECK(ranges[i - 1].limit <= ranges[i].begin);
