@@ -1,5 +1,7 @@
 #include "mvcc/hot_values.h"
 
+#include <utility>
+
 #include "base/verify.h"
 #include "mvcc/index/key_record.h"
 
@@ -44,14 +46,14 @@ bool HotValues::admits_list(size_t list_id, uint64_t pairs, uint64_t pair_bytes)
   return missed_list_bytes_ <= limit_bytes_ / 16;
 }
 
-void HotValues::drop(KeyRecord& record) {
-  if (record.hot == 0) return;
+HotValues::Pair HotValues::drop(KeyRecord& record) {
+  if (record.hot == 0) return nullptr;
   Slot& slot = slots_[record.hot];
   VERIFY(slot.owner == &record);
   bytes_ -= cost(*slot.pair);
-  slot = {};
   free_.push_back(record.hot);
   record.hot = 0;
+  return std::exchange(slot, {}).pair;
 }
 
 void HotValues::make_room(size_t bytes) {

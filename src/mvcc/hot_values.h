@@ -43,8 +43,8 @@ class HotValues {
   // more than reading them. So a list is kept when it comes again, and at its first time only for a sixteenth of the bytes.
   // One that exceeds a quarter of the limit is never kept. Ask once for each list.
   bool admits_list(size_t list_id, uint64_t pairs, uint64_t pair_bytes);
-  // The record's newest version changed or the record goes.
-  void drop(KeyRecord& record);
+  // The record's newest version changed or the record goes. Returns the pair that it had, or null.
+  Pair drop(KeyRecord& record);
   // All records go.
   void clear();
   size_t bytes() const { return bytes_; }

@@ -251,7 +251,7 @@ void Store::WriteTxn::put(std::string_view key, std::string_view value, LeaseId 
   const bool existed = record.live();
   const Version before = record.newest;
   const LeaseId old_lease(std::exchange(record.lease, lease.value()));
-  PairBytes prev_pair = existed && record.hot != 0 ? store_.hot_.get(record) : nullptr;
+  PairBytes prev_pair = store_.hot_.drop(record);
 
   const Revision revision = next_revision();
   const wire::KeyValue pair{key,          existed ? record.created : main_, main_, existed ? record.key_version + 1 : 1, value,
@@ -313,12 +313,11 @@ void Store::WriteTxn::erase(KeyRecord& record) {
   const bool is_told = tells_events();
   const LeaseId lease(record.lease);
   if (lease != base::kNoLease && store_.leases_ != nullptr) store_.leases_->detach(lease, key);
-  PairBytes prev_pair = record.hot != 0 && is_told ? store_.hot_.get(record) : nullptr;
+  PairBytes prev_pair = store_.hot_.drop(record);
   const Revision revision = next_revision();
   row_.clear();
   wire::append(wire::KeyValue{key, 0, 0, 0, {}, 0}, row_);
   store_.backend_.put(RowKey(revision, true).view(), row_);
-  store_.hot_.drop(record);
   store_.index_.bury(record, make_version(revision, row_.size(), true, false));
   if (!is_told) return;
   auto pair = std::make_shared<const std::string>(wire::encode(wire::KeyValue{key, 0, main_, 0, {}, 0}));

@@ -15,8 +15,10 @@ namespace mvcc {
 // child.
 struct KeyNode {
   static constexpr int kMax = KeyIndex::kFanout;
+  static constexpr size_t kPrefixKeptMax = 124;  // The allocator rounds both kinds of node up by more than this.
   uint16_t count = 0;
   uint16_t prefix = 0;  // bytes that all keys here share, as far as known
+  char prefix_bytes[kPrefixKeptMax];  // a copy of them if they fit, which saves a search a cache miss at each level
   uint64_t head[kMax];  // the 8 bytes behind them, big-endian, zeros behind the end
   KeyRecord* record[kMax];
 
@@ -24,8 +26,15 @@ struct KeyNode {
 
   // The number of keys here that are below `k` (or_equal: not above it).
   int below(std::string_view k, bool or_equal) const {
+    // In a large index each of these lines is a cache miss, and the binary search would wait for them one after the other.
+    constexpr int kPerCacheLine = 8;
+    for (int i = 0; i < kMax; i += kPerCacheLine) {
+      __builtin_prefetch(head + i);
+      __builtin_prefetch(static_cast<const void*>(record + i));
+    }
     if (count == 0) return 0;
-    const int shared = k.substr(0, prefix).compare(key(0).substr(0, prefix));
+    const char* const shared_bytes = prefix <= kPrefixKeptMax ? prefix_bytes : key(0).data();
+    const int shared = k.substr(0, prefix).compare({shared_bytes, prefix});
     if (shared != 0) return shared < 0 ? 0 : count;
     const uint64_t h = head_of(k, prefix);
     int low = static_cast<int>(std::lower_bound(head, head + count, h) - head);
@@ -79,6 +88,7 @@ struct KeyNode {
     const size_t limit = std::min({a.size(), b.size(), size_t{UINT16_MAX}});
     prefix =
         static_cast<uint16_t>(std::mismatch(a.begin(), a.begin() + static_cast<ptrdiff_t>(limit), b.begin()).first - a.begin());
+    a.copy(prefix_bytes, std::min<size_t>(prefix, kPrefixKeptMax));
     for (int i = 0; i < count; ++i) head[i] = head_of(key(i), prefix);
   }
 
