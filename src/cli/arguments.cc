@@ -1,6 +1,7 @@
 #include "cli/arguments.h"
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <optional>
 #include <set>
 #include <string_view>
@@ -19,7 +20,8 @@ class FlagMatcher {
     std::string unknown;                   // the rest of the word from the first unknown flag on: "-xb" of "-axb"
   };
 
-  explicit FlagMatcher(std::span<const KnownFlag> flags) {
+  // Only the words of `line` may be matched.
+  FlagMatcher(std::span<const KnownFlag> flags, std::span<const std::string> line) {
     app_.set_help_flag();
     app_.allow_extras();
     std::set<std::string_view> names;
@@ -27,8 +29,13 @@ class FlagMatcher {
     for (size_t i = 0; i < flags.size(); ++i) {
       const KnownFlag& flag = flags[i];
       if (!names.insert(flag.name).second) continue;
-      std::string spellings = "--" + flag.name;
-      if (flag.shorthand != 0 && shorthands.insert(flag.shorthand).second) spellings += std::string(",-") + flag.shorthand;
+      const bool has_shorthand = flag.shorthand != 0 && shorthands.insert(flag.shorthand).second;
+      const auto may_name_it = [&](std::string_view word) {
+        return word.starts_with('-') && (word.contains(flag.name) || (has_shorthand && word.contains(flag.shorthand)));
+      };
+      // CLI11 compares each new option with all others, which took a tenth of a short command's time.
+      if (std::ranges::none_of(line, may_name_it)) continue;
+      const std::string spellings = "--" + flag.name + (has_shorthand ? std::string(",-") + flag.shorthand : "");
       CLI::Option* option = flag.is_boolean ? app_.add_flag(spellings) : app_.add_option(spellings)->expected(0, 1);
       option->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
       indexes_.emplace(option, i);
@@ -104,7 +111,7 @@ size_t read_flag_word(FlagMatcher& matcher, std::span<const KnownFlag> flags, st
 
 Arguments read_arguments(std::span<const KnownFlag> flags, std::span<const std::string> line, Dashes dashes,
                          Positionals positionals) {
-  FlagMatcher matcher(flags);
+  FlagMatcher matcher(flags, line);
   Arguments out;
   std::span<const std::string> rest = line;
   while (!rest.empty()) {
