@@ -67,7 +67,6 @@ FlagReview review_flags(const Words& words, const ReadFile& read_file) {
   review.config_file = line.config_file;
   review.name = line.config.name;
   review.data_dir = line.config.data_dir.empty() ? line.config.name + ".etcd" : line.config.data_dir;
-  review.wal_dir = line.config.wal_dir;
   review.enable_v2 = line.config.enable_v2;
   review.config = line.config;
   if (line.config_file.empty()) {

@@ -14,7 +14,7 @@ struct FlagReview {
   std::string config_file;
   std::vector<std::string> refused;    // an error message each
   std::vector<std::string> no_effect;  // "--name", or a key of the file
-  std::string name, data_dir, wal_dir;
+  std::string name, data_dir;
   bool enable_v2 = false;
   // Its set_explicitly lacks the flags of the command line: Go etcd refuses those that it does not know, so none is a leftover.
   cluster::Config config;

@@ -141,12 +141,8 @@ void add_commands(SwitchReport& report, const cluster::Member& member) {
   if (flags != nullptr) report.there.push_back(start_command(*flags, hold));
   report.there.push_back(health);
 
-  std::string migrate =
-      "etcdutl migrate --data-dir " + (flags != nullptr ? base::shell_word(flags->data_dir) : "\"$DATA_DIR\"");
-  if (flags != nullptr && !flags->wal_dir.empty()) migrate += " --wal-dir " + base::shell_word(flags->wal_dir);
-  report.back.push_back(heading + "stop it, run this project's etcdutl, and start Go etcd with its old flags.");
-  report.back.push_back(migrate + " --target-version " + minor_of(report.rehearsal.cluster_version));
-  if (flags != nullptr) report.back.push_back(start_command(*flags, false));
+  // No `migrate`: member/snap/db is current. No command either: it is the one that the member has today.
+  report.back.push_back(heading + "stop this program, and start Go etcd with its old flags.");
   report.back.push_back(health);
 }
 
@@ -198,7 +194,6 @@ void judge(SwitchReport& report) {
     report.missing.emplace_back("the members' flags; give --config-file, or a command line after --");
   }
   report.not_checked = report.missing;
-  report.not_checked.emplace_back("whether a backup script copies member/snap/db, which may be up to an hour old");
   report.not_checked.emplace_back("reads and watches, which the log does not contain");
   report.not_checked.emplace_back("your clients, certificates and network");
   for (const cluster::Member& member : report.rehearsal.members) add_commands(report, member);

@@ -109,9 +109,7 @@ class Rehearsal(unittest.TestCase):
         minor = self.release.rsplit(".", 1)[0]
         start = ["etcd", "--name", "m1", "--data-dir", "/var/lib/my etcd"]
         health = ["etcdctl", "--endpoints", self.client_url, "endpoint", "health"]
-        self.assertEqual(commands, [start + ["--hold-cluster-version"] * (minor != "3.7"), health,
-                                    ["etcdutl", "migrate", "--data-dir", "/var/lib/my etcd", "--target-version", minor],
-                                    start, health])
+        self.assertEqual(commands, [start + ["--hold-cluster-version"] * (minor != "3.7"), health, health])
 
     def test_without_the_flags_the_verdict_is_incomplete(self):
         report = self.report(flags=(), code=1)
@@ -174,9 +172,10 @@ class Rehearsal(unittest.TestCase):
         report = self.report("--", "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true", "etcd", code=2)
         self.assertRegex("\n".join(report["obstacles"]), r"^Go etcd 3.7 ignores ETCD_EXPERIMENTAL_PEER_SKIP.*$")
 
-    def test_the_report_asks_about_the_database_file_and_has_no_password(self):
+    def test_the_report_has_the_variables_once_and_no_password(self):
         text = self.rehearse("--", "ETCD_ROOT_PASSWORD=hunter2", "ETCD_AUTH_TOKEN=simple", "etcd", "--name=m1").stdout
-        self.assertRegex(text, "backup script copies member/snap/db")
+        self.assertEqual(text.count("ETCD_AUTH_TOKEN"), 1)
+        self.assertNotIn("member/snap/db", text)
         self.assertIn('ETCD_ROOT_PASSWORD="$ETCD_ROOT_PASSWORD" ETCD_AUTH_TOKEN=simple etcd', text)
         self.assertNotIn("hunter2", text)
 

@@ -12,7 +12,6 @@ TEST_CASE("flag review: variables and flags give the member's name and directori
   CHECK(review.refused.empty());
   CHECK(review.variables == std::vector<std::string>{"ETCD_NAME=m1"});
   CHECK(review.data_dir == "m1.etcd");
-  CHECK(review.wal_dir == "/wal");
   CHECK(review.no_effect == std::vector<std::string>{"--backend-bbolt-freelist-type"});
 }
 

@@ -48,15 +48,15 @@ TEST_CASE("switch report: which releases and v2 keys are obstacles") {
   }
 }
 
-TEST_CASE("switch report: the commands hold an older cluster version, and the way back does not") {
+TEST_CASE("switch report: the commands hold an older cluster version, and the way back needs only the health check") {
   for (const std::string& minor : std::vector<std::string>{"3.6", "3.7"}) {
     SwitchReport report = sound_switch((minor + ".0").c_str());
     report.flags = review_flags({"ETCD_NAME=m1", "etcd", "--data-dir", "/my data"});
     judge(report);
     const std::string start = "ETCD_NAME=m1 etcd --data-dir '/my data'";
     CHECK(report.there.at(1) == start + (minor == "3.6" ? " --hold-cluster-version" : ""));
-    CHECK(report.back.at(1) == "etcdutl migrate --data-dir '/my data' --target-version " + minor);
-    CHECK(report.back.at(2) == start);
+    REQUIRE(report.back.size() == 2);
+    CHECK(report.back.at(1) == report.there.at(2));
   }
 }
 
@@ -97,7 +97,7 @@ TEST_CASE("switch report: different data is unsafe, and no commands are printed"
   print_report(report, text);
   print_report_json(report, json);
   CHECK(text.str().starts_with("Do not switch yet."));
-  CHECK(text.str().find("etcdutl migrate") == std::string::npos);
+  CHECK(text.str().find("To go back") == std::string::npos);
   CHECK(json.str().starts_with(R"({"safe":false,)"));
 }
 
