@@ -173,8 +173,34 @@ class Manual(ManualCase):
         self.hosts[1].stop()
         self.assertIn(b"second", (member / "snap/db").read_bytes())
         (member / "snap/db").unlink()
-        self.run_all(block("migrate-held"))
+        self.shell(block("migrate")[0].replace("3.7", "3.6"))
         self.assertIn(b"second", (member / "snap/db").read_bytes())
+
+    def test_one_rolling_restart_turns_on_backup_auto_and_audit_log(self):
+        self.start_cluster()
+        self.put("first")
+        service = self.scratch / "default"
+        self.values |= {"/etc/default/etcd": service, "root@10.0.0.": "host"}
+        flags = re.findall(r"--(\S+) (\S+)", *block("start"))
+        settings = [*block("added-settings"), *(f"ETCD_{name.upper().replace('-', '_')}={value}" for name, value in flags)]
+        service.write_text(self.localize("\n".join([*settings, "ETCD_AUTO_COMPACTION_RETENTION=2d"])))
+        self.assertIn("48h", self.attempt(*block("check-settings")).stderr)
+        service.write_text(self.localize("\n".join(settings)))
+        self.run_all(block("check-settings"))
+        for number in (1, 2, 3):
+            step = block("added-restart")[0].replace("1 2 3", str(number))
+            self.assertIn("systemctl restart", self.shell('ssh() { echo "$@"; }; ' + step))
+            self.hosts[number].stop()
+            self.start_cluster([number], block("added-settings"))
+
+        self.put("second")
+        self.wait_for_backup()
+        wait_until("the audit line", lambda: "second" in (self.hosts[1].folder / "audit.log").read_text())
+        self.hosts[3].kill()
+        shutil.rmtree(self.hosts[3].folder / "data")
+        self.start_cluster([3], block("added-settings"))
+        self.wait_for_advice("3 of 3 voters available")
+        self.assertEqual(self.get("first", 3), "value")
 
     def test_restore_to_a_point_in_time(self):
         def backed_up():

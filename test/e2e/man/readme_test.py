@@ -99,7 +99,7 @@ class Readme(unittest.TestCase):
             words = shlex.split(line, comments=True)
             flags = member.command()[1:] if words[0] == "server" else []
             terminal = self.enterContext(Terminal(harness.SERVER, *(word for word in words if word != "&"), *flags, **options))
-            for part in re.split(r"\n|\.\.\.", shown):
+            for part in re.split(r"\n *|\.\.\.|today [\d:]+", shown):
                 terminal.read_until(part)
             if words[-1] != "&":
                 text = terminal.read_until()

@@ -59,7 +59,7 @@ class BudgetCase(unittest.TestCase):
 class Requests(BudgetCase):
     @contextlib.contextmanager
     def bounded(self, connections):
-        """Checks the formula in man/isolation.md, without its terms for calls, and that nothing was refused."""
+        """Checks the formula in src/member/limits.md, without its terms for calls, and that nothing was refused."""
         requests, totals, done = [0], [0], threading.Event()
 
         def sample():
