@@ -1,5 +1,7 @@
 #include "lifecycle/start/input_check.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <format>
@@ -29,25 +31,31 @@ Status of_flag(std::string_view flag, const Status& status) {
   return status.ok() ? status : bad_input(flag, std::string(status.text()));
 }
 
-// A start creates the file, but not its folder.
-Status check_creatable(std::string_view flag, const std::filesystem::path& path) {
+// A start creates the file, but its folder only for a log that is rotated.
+Status check_creatable(std::string_view flag, const std::filesystem::path& path, bool is_rotated) {
   std::error_code error;
   if (std::filesystem::is_directory(path, error)) return bad_input(flag, path.string() + " is a folder");
-  if (!path.has_parent_path() || std::filesystem::is_directory(path.parent_path(), error)) return {};
-  return bad_input(flag, "there is no folder " + path.parent_path().string());
+  std::filesystem::path written = std::filesystem::absolute(path, error);
+  if (!std::filesystem::exists(written, error)) {
+    written = written.parent_path();
+    while (is_rotated && written.has_relative_path() && !std::filesystem::exists(written, error))
+      written = written.parent_path();
+    if (!std::filesystem::is_directory(written, error))
+      return bad_input(flag, "there is no folder " + path.parent_path().string());
+  }
+  return ::access(written.c_str(), W_OK) == 0 ? Status() : bad_input(flag, "this user cannot write " + written.string());
 }
 
-Status check_outputs(std::string_view flag, const std::vector<std::string>& outputs) {
+Status check_outputs(std::string_view flag, const std::vector<std::string>& outputs, bool is_rotated = false) {
   for (std::string_view output : outputs) {
     if (output.empty() || output == "default" || output == "stderr" || output == "stdout" || output == "systemd/journal")
       continue;
     base::take_prefix(output, "file://");
-    if (Status status = check_creatable(flag, output); !status.ok()) return status;
+    if (Status status = check_creatable(flag, output, is_rotated); !status.ok()) return status;
   }
   return {};
 }
 
-// A log that is rotated gets its folder too.
 Status check_logs(const Config& config) {
   Status status = config.log.rotation ? Status() : check_outputs("log-outputs", config.log.outputs);
   cluster::AuditConfig audit = config.audit;
@@ -55,9 +63,9 @@ Status check_logs(const Config& config) {
   if (!status.ok() || audit.outputs.empty()) return status;
   status = api::AuditLog::check({audit.methods, audit.prefixes});
   if (!status.ok()) return status;
-  return audit.rotation_json.empty()
-             ? check_outputs("audit-log-outputs", audit.outputs)
-             : of_flag("audit-log-rotation-config-json", base::log::parse_rotation(audit.rotation_json).status());
+  const bool is_rotated = !audit.rotation_json.empty();
+  if (is_rotated) status = of_flag("audit-log-rotation-config-json", base::log::parse_rotation(audit.rotation_json).status());
+  return status.ok() ? check_outputs("audit-log-outputs", audit.outputs, is_rotated) : status;
 }
 
 Status check_data_folders(const Config& config) {

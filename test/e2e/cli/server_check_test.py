@@ -75,6 +75,7 @@ class Check(unittest.TestCase):
                               ("--audit-log-outputs=stderr", "--audit-log-methods=Putt", 'no method or service "Putt"'),
                               ("--audit-log-outputs=a.log", "--audit-log-rotation-config-json={", "rotation-config-json"),
                               ("--audit-log-outputs=missing/a.log", "there is no folder missing"),
+                              ("--audit-log-outputs=file/a.log", "--audit-log-rotation-config-json={}", "no folder file"),
                               (f"--log-outputs=file://{self.folder}", "is a folder"),
                               ("--wal-dir=file", "file is not a directory"),
                               ("--wal-dir=wal", "--initial-cluster=other=http://localhost:2380", "couldn't find local name"),
@@ -85,6 +86,8 @@ class Check(unittest.TestCase):
                 self.assertIn(cause, self.refusal(*flags))
                 self.assertEqual(harness.run_server(*flags, cwd=self.folder).returncode, 1)
         self.assertIn("missing", self.refusal(environment={"ETCD_ROOT_PASSWORD_FILE": "missing"}))
+        self.assertIn("cannot write", self.refusal("--audit-log-outputs=/proc/sys/kernel/ostype"))  # not even by root
+        self.assertEqual(self.check("--audit-log-outputs=new/a.log", "--audit-log-rotation-config-json={}").returncode, 0)
         self.assertEqual(self.check("--backup-key-file=unused").returncode, 0)
         (self.folder / "empty/member").mkdir(parents=True)
         self.assertEqual(self.check("--data-dir=empty", "--wal-dir=new").returncode, 0)
