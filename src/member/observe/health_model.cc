@@ -404,12 +404,14 @@ class Assessment {
 
   void check_topology() {
     const int voters = report_.voters();
+    const bool has_learner = std::ranges::any_of(members_, [](const MemberState& state) { return state.member().islearner(); });
+    const char* promotion = "promote the learner, or wait until one with auto has promoted itself";
     if (voters == 2) {
-      add("even_voters", "cluster", "two voters: it stops when either fails", "add a third voter");
+      add("even_voters", "cluster", "two voters: it stops when either fails", has_learner ? promotion : "add a third voter");
     } else if (voters > 0 && voters % 2 == 0) {
       add("even_voters", "cluster",
           std::to_string(voters) + " voters, an even number: they survive no more failures than " + std::to_string(voters - 1),
-          "add or remove one voter");
+          has_learner ? promotion : "add or remove one voter");
     }
     std::set<std::string> versions;
     std::set<uint64_t> leaders;

@@ -308,6 +308,8 @@ TEST_CASE("health model: each fault of one member in three is reported exactly o
 
 TEST_CASE("health model: only voters count toward the quorum") {
   CHECK(findings_of(healthy(2, 1)) == "cluster: two voters: it stops when either fails");
+  CHECK(member::assess_health(healthy(2, 1)).findings(0).advice().starts_with("promote the learner"));
+  CHECK(member::assess_health(healthy(2)).findings(0).advice() == "add a third voter");
   CHECK(findings_of(healthy(4)) == "cluster: 4 voters, an even number: they survive no more failures than 3");
   CHECK(tolerated(healthy(4)) == 1);
   ClusterFacts facts = healthy(3, 1);
