@@ -36,8 +36,9 @@ class Summarizer {
     std::string& prefix = summary.common_prefix;
     if (std::exchange(summary.revision, event.revision) == 0) prefix = summary.first_key = event.key;
     if (!event.key.starts_with(prefix)) prefix.erase(std::ranges::mismatch(prefix, event.key).in1, prefix.end());
-    if (unmatched_ == event.revision && (matches(event.key) || matches(author_text(*event.stamp)))) {
-      unmatched_ = 0;
+    if (!summary.has_match && (matches(event.key) || matches(author_text(*event.stamp)))) {
+      summary.has_match = true;
+      if (unmatched_ == event.revision) unmatched_ = 0;
       // The key that was searched for must be among the names.
       if (summary.sample.names.size() == KeySample::kNamesMax) summary.sample.names.pop_back();
     }

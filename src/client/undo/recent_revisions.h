@@ -32,6 +32,7 @@ struct RevisionSummary {
   KeySample sample;
   std::string first_key;
   stamppb::Stamp stamp;
+  bool has_match = false;  // for the search
 
   int64_t keys() const { return deleted + changed + created; }
 };

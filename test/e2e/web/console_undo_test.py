@@ -177,6 +177,20 @@ class UndoRoutes(unittest.TestCase):
         self.assertEqual([sample(plan["denied"]), sample(done["denied"])], [(1, ["/p/read"])] * 2)
         self.assertEqual(KeyStore(self.member, root).values(), {"/p/write": "3"})
 
+    def test_a_search_names_its_key_in_a_later_range_of_the_user(self):
+        self.start()
+        self.store.put_all({**{f"/p/a/{number}": "v" for number in range(7)}, "/p/b/needle": "v", "/p/a/z": "v"})
+        self.store.delete_prefix("/p/")
+        self.store.put_all({"/p/a/z": "v"})
+        self.store.delete_prefix("/p/a/z")
+        root = auth_client.enable(self.member)
+        root.call("auth/role/add", name="some")
+        root.grant("some", "READ", "/p/a/", "/p/a0")
+        root.grant("some", "READ", "/p/b/", "/p/b0")
+        root.add_user("some", "some")
+        ((_, count, names),) = self.deletions(auth_client.User(self.member, "some", "some"), search="needle")
+        self.assertEqual((count, names[-1]), (9, "/p/b/needle"))
+
     def test_a_failure_reports_what_is_done(self):
         self.start()
         self.store.put_all(APP)
