@@ -214,8 +214,8 @@ void print_report(const SwitchReport& report, std::ostream& out) {
   const auto never_checked = report.not_checked.begin() + static_cast<std::ptrdiff_t>(report.missing.size());
   print_list(out, "Not checked:", Lines(never_checked, report.not_checked.end()), "- ");
   if (verdict != Verdict::kSafe) return;
-  print_list(out, "To switch, one member at a time and the leader last (add your TLS and user flags to etcdctl):", report.there,
-             "");
+  print_list(out, "To switch, take one member at a time, in any order but the leader last (etcdctl needs your TLS flags):",
+             report.there, "");
   print_list(out, "To go back, one member at a time:", report.back, "");
 }
 
