@@ -140,7 +140,7 @@ class UndoPages::Run {
     if (!user.ok()) co_return explain(user.status());
     user_ = std::move(*user);
     if (Status found = find_readable_keys(); !found.ok()) co_return found;
-    // A search is sent anew for each typed character. A list that nobody awaits ends before it holds any memory.
+    // Each typed character starts a new search. A list whose client has disconnected ends before it allocates memory.
     const auto has_place = [](const Run* run) { return !run->is_list() || !run->call_->closed(); };
     const auto taken = static_cast<size_t>(std::ranges::count_if(running_, has_place));
     if (taken >= (is_list() ? kListsMax : kUndosMax)) co_return member::errors::too_many_requests();
