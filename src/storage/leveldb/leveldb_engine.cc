@@ -208,6 +208,11 @@ class RevisionFinder {
     return has_one_copy(key) ? row : std::nullopt;
   }
 
+  // Whether the tables show that the row refers to no value file. For the ascending keys that a compaction erases, this costs a
+  // fraction of LevelDB's lookup. GC replaces only references, so an old copy gives the same answer. From the thread that
+  // writes.
+  bool is_inline(std::string_view key) { return has_one_copy(key) && rows_.find(key) && !looks_like_reference(rows_.value()); }
+
  private:
   bool has_one_copy(std::string_view key) const {
     return is_revision_key(key) && main_of(key) > rewritten_.revision && epoch_ == rewritten_.epoch;
@@ -665,6 +670,7 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
   bool has_long = false, seals = false;
   std::string before;
   impl_->track_revisions(rows, batch);
+  RevisionFinder revisions = impl_->finder(nullptr);
   for (const Change& change : rows) {
     if (change.key == kSealKey) {
       batch.Put(to_slice(kSealKey), to_slice(change.value));
@@ -672,7 +678,7 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
       continue;
     }
     VERIFY(!change.key.starts_with(kLedgerByte));
-    if (values.may_have(change.key)) {
+    if (values.may_have(change.key) && !revisions.is_inline(change.key)) {
       const leveldb::Status found = impl_->db.get(change.key, &before);
       if (!found.ok() && !found.IsNotFound()) return impl_->reporter.check_read(from_leveldb(found));
       const std::optional<Reference> old = found.ok() ? parse_reference(before) : std::nullopt;

@@ -1322,6 +1322,32 @@ TEST_CASE("leveldb: scattered revisions are read without LevelDB, through merges
   }
 }
 
+TEST_CASE("leveldb: short revisions are erased without a lookup, and long ones among them still free their values") {
+  io::MemDisk disk;
+  LevelDbOptions options = small();
+  options.block_cache_bytes = 0;
+  const auto engine = open(disk, options);
+  const Model rows = fill_revisions(*engine, 2000);
+  REQUIRE(engine->compact("", "\xff").ok());
+  WriteBatch short_rows, long_rows;
+  for (const auto& [key, value] : rows) (value.size() < options.long_value_bytes ? short_rows : long_rows).erase(key);
+  const uint64_t reads = storage::LevelDbEnv::reads();
+  REQUIRE(engine->write(short_rows, true).ok());
+  CHECK(storage::LevelDbEnv::reads() == reads);
+
+  SUBCASE("also one whose old copy in a table is short") {
+    WriteBatch replaced;
+    replaced.put(rows.begin()->first, long_value(1, 20'000));
+    REQUIRE(engine->write(replaced, true).ok());
+    long_rows.erase(rows.begin()->first);
+  }
+  SUBCASE("that were written once") {}
+  REQUIRE(engine->write(long_rows, true).ok());
+  collect_all_garbage(*engine);
+  CHECK(rows_of(*engine).empty());
+  CHECK(engine->apart_bytes() < 10'000);
+}
+
 TEST_CASE("leveldb: a revision that was changed after all is found as it is, and by older views as it was") {
   io::MemDisk disk;
   auto engine = open(disk);
