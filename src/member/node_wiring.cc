@@ -36,7 +36,7 @@ constexpr uint64_t kFileBytesPerRevision = 16 + 18, kFileBytesPerLease = 16 + 8 
 storage::BackendOptions backend_options(const cluster::Config& config) {
   storage::BackendOptions options;
   options.pending_bytes_max = cluster::plan_memory(config).pending_batch;
-  options.commit_bytes_max = options.pending_bytes_max / kCommitsPerPendingBatch;
+  options.commit_bytes_max = std::min(options.commit_bytes_max, options.pending_bytes_max / kCommitsPerPendingBatch);
   if (config.backend_batch_interval > base::Duration(0)) {
     options.commit_interval = config.backend_batch_interval;
   } else {

@@ -32,7 +32,7 @@ namespace storage {
 struct BackendOptions {
   base::Duration commit_interval = std::chrono::milliseconds(100);  // --backend-batch-interval
   uint64_t commit_changes_max = 10'000;                             // --backend-batch-limit; an erased row counts a quarter
-  size_t commit_bytes_max = 8u << 20;                               // a commit is due when it has this many bytes
+  size_t commit_bytes_max = 4u << 20;                               // a commit is due when it has this many bytes
   size_t pending_bytes_max = 32u << 20;                             // must_wait() from here on
   // Fewer bytes than this are not worth a sync, since the WAL has them. If they are only revisions and leases, they may wait
   // for `small_commit_interval` instead. Other rows are rare, and tools read them from a store without replaying its log.
@@ -148,8 +148,9 @@ class Backend {
   // Bytes not yet durable. At or above the bound: stop proposing until a commit is finished.
   size_t pending_bytes() const;
   bool must_wait() const { return pending_bytes() >= options_.pending_bytes_max; }
-  // What may be added until must_wait().
-  size_t room_bytes() const { return must_wait() ? 0 : options_.pending_bytes_max - pending_bytes(); }
+  // What may be added until must_wait(). 0 also while a full commit waits for the running one: more would not be written
+  // sooner, and the writers would then have to wait for a longer commit.
+  size_t room_bytes() const;
   uint64_t pending_changes() const { return changes_; }
   uint64_t pending_erasures() const { return erased_; }
   // Changes with each finished commit that drops rows, and with thaw().

@@ -79,7 +79,7 @@ class Admission {
     std::function<bool()> has_leader;
     std::function<bool()> has_room_for_writes;
     std::function<uint64_t()> apply_backlog;   // committed entries that are not applied yet
-    std::function<size_t()> store_room_bytes;  // what can be applied before the store is full
+    std::function<size_t()> store_room_bytes;  // see storage::Backend::room_bytes()
   };
 
   // The right to run one request, until it is destroyed.
