@@ -38,13 +38,12 @@ LogSnapshots::LogSnapshots(Parts parts, Index index)
 
 bool LogSnapshots::is_due(Index index) const {
   if (index <= index_) return false;
-  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_) || is_full();
+  const bool is_due_by_size = bytes_applied_ > limits_.snapshot_after_bytes || is_full();
+  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_) || is_due_by_size;
 }
 
 void LogSnapshots::take_if_due() {
-  if (is_saving_ || parts_.raft.pending_snapshot() != nullptr) return;
-  const bool due_by_size = durable_ > index_ && bytes_applied_ > limits_.snapshot_after_bytes;
-  if (!is_due(durable_) && !due_by_size) return;
+  if (is_saving_ || parts_.raft.pending_snapshot() != nullptr || !is_due(durable_)) return;
   bytes_applied_ = 0;
   save(make_snap_file());
 }

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "member/maintenance/defragmenter.h"
+#include "member/replication/log_limits.h"
 #include "sim/checks/database_check.h"
 #include "sim/harness/seeds.h"
 #include "sim/harness/sim_member.h"
@@ -231,6 +232,27 @@ TEST_CASE("database file: steady writes keep it young, and its garbage bounded")
     CHECK(largest < 4'000'000);
     CHECK(machine.file_bytes() < 1'200'000);
   }
+}
+
+TEST_CASE("database file: its pauses do not delay the snapshots that bound the log in memory") {
+  constexpr size_t kValueBytes = 40'000, kPutsPerSnapshot = 5, kPuts = 100;
+  member::LogLimits limits = member::log_limits(cluster::plan_memory(0));
+  limits.snapshot_after_bytes = kPutsPerSnapshot * kValueBytes;
+  member::set_log_limits_for_test(limits);
+  Machine machine(config_with(1000), 1);
+  machine.start();
+  member::set_log_limits_for_test({});
+  const auto files_after_puts = [&machine] {
+    for (size_t i = 0; i < kPuts; ++i) {
+      machine.put("key", std::string(kValueBytes, 'v'));
+      machine.run_for(50ms);
+    }
+    return machine.disk().list(io::parent(kFile)).value().size();
+  };
+  const size_t before = files_after_puts();  // The first publications have no pause.
+  const size_t snapshots = files_after_puts() - before;
+  CHECK(snapshots >= kPuts / kPutsPerSnapshot / 2);
+  CHECK(snapshots <= kPuts / kPutsPerSnapshot + 1);
 }
 
 TEST_CASE("database file: a defragmentation erases compacted values, and the next one writes nothing") {
