@@ -123,7 +123,8 @@ void DatabaseMirror::schedule() {
   const bool is_rewrite_awaited = !erasers_.empty() || wanted_ > rewrite_from_;
   const base::Instant step_at = !rewrite_from_ ? base::Instant::max() : is_rewrite_awaited ? now : step_at_;
   if (publish_at <= now) publish();
-  if (step_at <= now) step_rewrite();
+  // A step that waited for the publication would come after two commits, and hold up the writes twice as long.
+  if (step_at <= now || (rewrite_from_ && publish_at <= now)) step_rewrite();
   if (jobs_ > 0) return;
   parts_.environment.loop.cancel(timer_);
   timer_ = parts_.environment.loop.at(std::min(publish_at, step_at), [this] { schedule(); });
@@ -221,8 +222,19 @@ void DatabaseMirror::begin_rewrite(bool is_erasing) {
 
 void DatabaseMirror::step_rewrite() {
   pacer_.begin_step(now());
-  submit([this] { keeper_->step_rewrite(kRewriteStepBytes); },
-         [this] { step_at_ = now() + pacer_.end_step(now(), parts_.consensus.applied_index().value()); });
+  // The last step replaces the file, and the kernel takes half a second to free each gigabyte. So the old file stays open until
+  // the helper thread closes it. A defragmentation must have freed the space when it answers.
+  const auto old = std::make_shared<std::unique_ptr<io::File>>();
+  submit(
+      [this, old, frees_here = !erasers_.empty()] {
+        auto file = parts_.environment.files.open(parts_.config.paths().database(), io::OpenMode::kRead);
+        keeper_->step_rewrite(kRewriteStepBytes);
+        if (file.ok() && !frees_here && !keeper_->state().is_rewriting) *old = std::move(*file);
+      },
+      [this, old] {
+        step_at_ = now() + pacer_.end_step(now(), parts_.consensus.applied_index().value());
+        if (*old != nullptr) parts_.environment.helper.submit([old] { old->reset(); }, [] {});
+      });
 }
 
 }  // namespace member

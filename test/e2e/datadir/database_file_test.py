@@ -25,6 +25,10 @@ def write(member, count):
     return data
 
 
+def open_files(member):
+    return subprocess.run(["ls", "-l", f"/proc/{member.process.pid}/fd"], capture_output=True, text=True).stdout
+
+
 class Copies(unittest.TestCase):
     def test_a_copy_of_a_running_member_has_its_writes(self):
         with Member() as member:
@@ -93,6 +97,7 @@ class Continuing(unittest.TestCase):
             for member in cluster.members:
                 wait_until("a new file", lambda: b"compacted" not in database_of(member).read_bytes())
                 self.assertEqual(restored_contents(copy_of(member)), {b"key": b"live value"})
+                wait_until("the old file is closed", lambda: f"{database_of(member)} (deleted)" not in open_files(member))
 
     def test_a_little_garbage_rewrites_nothing(self):
         with Member() as member, open(database_of(member), "rb") as file:
