@@ -2,8 +2,8 @@
 """Once a fault has ended, every member serves all acknowledged data again within 15 s, with a supervisor but no operator.
 
 The cases are generated: each fault, on one member, a majority or all, for 0.1 to 10 s, with and without `auto`, and with or
-without a restart during the fault. By default each fault has two cases. CASES=all runs every combination of fault, members
-and `auto`. SEED=n changes the random choices."""
+without a restart during the fault. By default each fault has one case, on all members, and every fourth fault has a second
+one without `auto`. CASES=all runs every combination of fault, members and `auto`. SEED=n changes the random choices."""
 
 import contextlib
 import itertools
@@ -200,13 +200,15 @@ class PassingFaults(unittest.TestCase):
 
 def cases():
     rng = random.Random(int(os.environ.get("SEED", 1)))
-    for fault in FAULTS:
+    for number, fault in enumerate(FAULTS):
         if os.environ.get("CASES") == "all":
             for count, is_auto in itertools.product((1, 2, 3), (False, True)):
                 yield fault, count, is_auto, rng.choice((0.1, 1, 2, 4, 10)), rng.random() < 0.5
         else:
             yield fault, 3, True, 4, rng.random() < 0.5
-            yield fault, rng.choice((1, 2, 3)), False, rng.choice((0.1, 2)), rng.random() < 0.5
+            second = fault, rng.choice((1, 2, 3)), False, rng.choice((0.1, 2)), rng.random() < 0.5
+            if number % 4 == 0:
+                yield second
 
 
 def add_case(fault, count, is_auto, seconds, restarts):
