@@ -271,6 +271,7 @@ void Node::after_turn() {
 
 void Node::on_committed(Index index, Term term) {
   background_.on_committed();
+  admission_->on_committed();
   if (requests_.installing()) return installation_.on_commit_finished();
   driver_->wake();  // Applying may have waited for the engine.
   background_.database->on_committed(index, term);

@@ -90,7 +90,8 @@ Admission::Parts Node::admission_parts() {
           .has_leader = [this] { return !driver_->is_leaderless(); },
           .has_room_for_writes = [this, backlog] { return backlog() <= kCommitApplyGapMax / 2 && driver_->has_room(); },
           .apply_backlog = backlog,
-          .store_room_bytes = [this] { return backend_.room_bytes(); }};
+          .store_room_bytes = [this] { return backend_.room_bytes(); },
+          .is_next_commit_full = [this] { return backend_.is_next_commit_full(); }};
 }
 
 // REQUIRES: the membership is constructed.

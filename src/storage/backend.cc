@@ -432,10 +432,7 @@ void Backend::thaw() {
   waiting_since_.reset();
 }
 
-size_t Backend::room_bytes() const {
-  const bool is_next_commit_full = running_ != nullptr && batch_->bytes() >= options_.commit_bytes_max;
-  return is_next_commit_full || must_wait() ? 0 : options_.pending_bytes_max - pending_bytes();
-}
+bool Backend::is_next_commit_full() const { return running_ != nullptr && batch_->bytes() >= options_.commit_bytes_max; }
 
 size_t Backend::pending_bytes() const { return batch_->bytes() + (running_ != nullptr ? running_->bytes() : 0); }
 

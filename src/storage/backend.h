@@ -148,9 +148,10 @@ class Backend {
   // Bytes not yet durable. At or above the bound: stop proposing until a commit is finished.
   size_t pending_bytes() const;
   bool must_wait() const { return pending_bytes() >= options_.pending_bytes_max; }
-  // What may be added until must_wait(). 0 also while a full commit waits for the running one: more would not be written
-  // sooner, and the writers would then have to wait for a longer commit.
-  size_t room_bytes() const;
+  // What may be added until must_wait().
+  size_t room_bytes() const { return must_wait() ? 0 : options_.pending_bytes_max - pending_bytes(); }
+  // A commit is running, and the next one is due by its bytes.
+  bool is_next_commit_full() const;
   uint64_t pending_changes() const { return changes_; }
   uint64_t pending_erasures() const { return erased_; }
   // Changes with each finished commit that drops rows, and with thaw().

@@ -33,6 +33,8 @@ constexpr size_t kResponseAverageWeight = 8;
 constexpr size_t kIdleCallsMax = 2048;
 constexpr size_t kNearlyEmptyRequests = 64;  // so few do not lengthen a request noticeably
 
+bool is_large_write(const Demand& demand) { return demand.lane == Lane::kWrite && demand.bytes > kSmallWriteBytes; }
+
 }  // namespace
 
 // --- slots ---
@@ -128,6 +130,7 @@ Admission::Slot Admission::take_slot(const Demand& demand, FairQueue::Flow* queu
       demand.lane == Lane::kWrite ? std::min<uint64_t>(demand.apply_cost, state.limits.batch_bytes) : state.response_bytes;
   Slot::Hold hold{demand.lane, demand.bytes + further_bytes, state.batch_number, 0, queued_flow};
   if (state.batch.requests == 0) state.quiet_polls = 0;
+  if (is_large_write(demand)) large_bytes_since_commit_ += demand.bytes;
   // The other lanes' requests are long because of their own work.
   const bool is_pipelined = demand.lane == Lane::kGet || demand.lane == Lane::kWrite;
   if (is_pipelined && state.running.requests < kNearlyEmptyRequests) hold.timed_since = now;
@@ -184,6 +187,7 @@ Admission::Admission(Parts parts, const cluster::MemoryPlan& memory, base::Durat
       parts_(std::move(parts)),
       wait_timeout_(wait_timeout),
       store_reserve_bytes_(memory.pending_batch / kStoreReserveDivisor),
+      large_bytes_per_commit_(memory.pending_batch / kLargeWritesPerCommitDivisor),
       budget_(std::make_shared<rpc::MemoryBudget>(memory.client_budget)) {
   for (size_t i = 0; i < kLanes; ++i) {
     lanes_[i].lane = static_cast<Lane>(i);
@@ -208,8 +212,10 @@ bool Admission::has_room(const LaneState& state) const {
 
 bool Admission::flow_may_run(const LaneState& state, const Demand& demand) const {
   if (demand.is_built_whole && demand.connection != nullptr && demand.connection->has_response_backlog()) return false;
-  const bool is_large_write = state.lane == Lane::kWrite && demand.bytes > kSmallWriteBytes;
-  if (is_large_write && parts_.store_room_bytes() < state.running.bytes + store_reserve_bytes_) return false;
+  if (is_large_write(demand)) {
+    if (parts_.store_room_bytes() < state.running.bytes + store_reserve_bytes_) return false;
+    if (large_bytes_since_commit_ >= large_bytes_per_commit_ && parts_.is_next_commit_full()) return false;
+  }
   if (state.lane == Lane::kWrite && !deferred_by_flow_.empty()) {
     const auto deferred = deferred_by_flow_.find(flow_of(demand));
     if (deferred != deferred_by_flow_.end() && deferred->second >= kDeferredPerFlowMax) return false;

@@ -67,6 +67,9 @@ inline constexpr size_t kBackloggedWritesMax = 64;
 // queue unless the store has room for those in progress and for a reserve, which is this fraction of the pending batch.
 inline constexpr size_t kSmallWriteBytes = 4096;
 inline constexpr size_t kStoreReserveDivisor = 8;
+// They also wait while a full commit is ready behind the running one: more would not be written sooner, and the queue would
+// wait for a longer commit. Small writes or other members may have filled it, so each commit still admits this fraction.
+inline constexpr size_t kLargeWritesPerCommitDivisor = 16;
 
 // What visiting a row costs, in bytes.
 inline constexpr uint64_t kRowCost = 32;
@@ -79,7 +82,8 @@ class Admission {
     std::function<bool()> has_leader;
     std::function<bool()> has_room_for_writes;
     std::function<uint64_t()> apply_backlog;   // committed entries that are not applied yet
-    std::function<size_t()> store_room_bytes;  // see storage::Backend::room_bytes()
+    std::function<size_t()> store_room_bytes;  // what can be applied before the store is full
+    std::function<bool()> is_next_commit_full;
   };
 
   // The right to run one request, until it is destroyed.
@@ -150,6 +154,8 @@ class Admission {
 
   // Call once per heartbeat interval: drops the requests that can no longer be served.
   void tick();
+  // The store has finished a commit.
+  void on_committed() { large_bytes_since_commit_ = 0; }
   // Refuses what waits, and everything that would have to wait from now on.
   void stop();
   void refresh_metrics();
@@ -199,7 +205,8 @@ class Admission {
   Metrics& metrics_;
   const Parts parts_;
   const base::Duration wait_timeout_;
-  const size_t store_reserve_bytes_;
+  const size_t store_reserve_bytes_, large_bytes_per_commit_;
+  size_t large_bytes_since_commit_ = 0;
   const std::shared_ptr<rpc::MemoryBudget> budget_;
   std::vector<std::unique_ptr<AttachedCall>> idle_calls_;
   std::vector<AttachedCall*> writes_;  // the unfinished calls that were attached in the write lane

@@ -67,12 +67,14 @@ struct AdmissionRig {
   bool has_leader = true, has_room = true;
   uint64_t backlog = 0;
   size_t store_room = SIZE_MAX;
+  bool is_next_commit_full = false;
   const Admission::Parts parts = {loop,
                                   metrics,
                                   [this] { return has_leader; },
                                   [this] { return has_room; },
                                   [this] { return backlog; },
-                                  [this] { return store_room; }};
+                                  [this] { return store_room; },
+                                  [this] { return is_next_commit_full; }};
   Admission admission{parts, cluster::plan_memory(0), kQueueTimeout};
   std::map<std::string_view, Client> clients;
 };
@@ -169,6 +171,23 @@ TEST_CASE("admission: large writes wait for room in the store, and small ones pa
   rig.run_for(std::chrono::seconds(1));
   CHECK(flood.running.size() == 3);
   CHECK(flood.refused.empty());
+}
+
+TEST_CASE("admission: while the next commit is full, each commit admits only a share of the large writes") {
+  const size_t share = cluster::plan_memory(0).pending_batch / member::kLargeWritesPerCommitDivisor;
+  AdmissionRig rig;
+  rig.is_next_commit_full = true;
+  const AdmissionRig::Client& flood = rig.send("a:1", Lane::kWrite, 5, share / 2);
+  const AdmissionRig::Client& polite = rig.send("a:2", Lane::kWrite, 1, member::kSmallWriteBytes);
+  rig.run_for(std::chrono::seconds(1));
+  CHECK(flood.running.size() == 2);
+  CHECK(polite.running.size() == 1);
+  rig.admission.on_committed();
+  rig.run_for(std::chrono::seconds(1));
+  CHECK(flood.running.size() == 4);
+  rig.is_next_commit_full = false;
+  rig.run_for(std::chrono::seconds(1));
+  CHECK(flood.running.size() == 5);
 }
 
 TEST_CASE("admission: range reads that never finish do not block those of others") {

@@ -146,29 +146,16 @@ TEST_CASE("backend: when a commit is due") {
     CHECK(backend.commit_due(start));
     CHECK(*backend.commit_deadline(start) == start);
   }
-  SUBCASE("there is no room while a full commit waits for the running one, and there is again when it begins") {
-    options.pending_bytes_max = 8 << 20;
-    Backend roomy(engine, options);
-    roomy.put("b", std::string(1 << 20, 'v'));
-    CHECK(roomy.room_bytes() > 0);
-    std::shared_ptr<storage::Commit> commit = roomy.begin_commit();
-    roomy.put("c", std::string(1 << 19, 'v'));
-    CHECK(roomy.room_bytes() > 0);
-    roomy.put("d", std::string(1 << 19, 'v'));
-    CHECK(roomy.room_bytes() == 0);
-    CHECK_FALSE(roomy.must_wait());
-    const Status done = roomy.run(*commit);
-    roomy.finish_commit(std::move(commit), done);
-    commit = roomy.begin_commit();
-    CHECK(roomy.room_bytes() > 0);
-  }
   SUBCASE("by bytes, and the bound at which callers must wait") {
     backend.put("b", std::string(1 << 20, 'v'));
     CHECK(backend.commit_due(start));
     CHECK_FALSE(backend.must_wait());
+    CHECK_FALSE(backend.is_next_commit_full());
     std::shared_ptr<storage::Commit> commit = backend.begin_commit();
     CHECK_FALSE(backend.commit_due(start));
+    CHECK_FALSE(backend.is_next_commit_full());
     backend.put("c", std::string(1 << 20, 'v'));
+    CHECK(backend.is_next_commit_full());
     CHECK_FALSE(backend.commit_due(start + options.commit_interval * 9));  // one at a time
     CHECK(backend.must_wait());
     const Status done = backend.run(*commit);
