@@ -101,8 +101,9 @@ LIBRARY_LIBS = $(eval LIBRARY_LIBS := $(if $(COUNTING),,$(filter-out -lmimalloc,
 # mimalloc 3.0, as in Debian 13, kept 100 MB more than 2.0 or glibc under stalled watchers, which breaks the memory budget.
 WITHOUT_MIMALLOC = $(or $(SAN),$(shell $(CXX) $(CPPFLAGS) $(LIBRARY_CFLAGS) -E -dM -include mimalloc.h -x c /dev/null \
   2>/dev/null | grep -w 'MI_MALLOC_VERSION 30.'))
-# The loader searches the libraries in this order, and most symbols are in these three. That saves a tenth of etcdctl's start.
-ALL_LDLIBS = $(if $(WITHOUT_MIMALLOC),,-lmimalloc) $(filter -lcrypto -lprotobuf,$(LIBRARY_LIBS)) -lstdc++ $(LIBRARY_LIBS) $(LDLIBS)
+# The loader searches the libraries in their order, and most symbols are in these. That saves a tenth of etcdctl's start.
+FIRST_LIBS = $(filter -lcrypto -lprotobuf,$(LIBRARY_LIBS)) $(if $(filter -static-libstdc++,$(LDFLAGS)),,-lstdc++)
+ALL_LDLIBS = $(if $(WITHOUT_MIMALLOC),,-lmimalloc) $(FIRST_LIBS) $(LIBRARY_LIBS) $(LDLIBS)
 
 Q := $(if $(V),,@)
 # Starts each recipe: prints one short line and makes the target's folder.
