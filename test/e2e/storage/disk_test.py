@@ -240,6 +240,8 @@ class Full(unittest.TestCase):
                            timeout=harness.COMMAND_SECONDS_MAX)
             self.assertEqual(member.status()["header"]["revision"], str(1 + done * 20), "no put was refused")
             self.compact(member)
+            # In round 16 the compaction is the first entry of a segment. As in etcd, only a later one releases the old segment.
+            member.ctl("lease", "grant", "1000")
             # The member reclaims the space in the background, which a fast client would outrun.
             harness.wait_until("the space is reclaimed", lambda: has_reclaimed_space(member), 120)
         before = member.hash()
