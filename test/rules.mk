@@ -140,17 +140,15 @@ SANITIZED := DEV=1 UNITY=module SAN=address,undefined
 # only `make qualify` has them all. UNIT_MODULE is the last one that the tests need.
 THREADED := base io net cli rpc client peer
 THREAD_SANITIZED := DEV=1 UNITY=module SAN=thread UNIT_FOLDERS='$(THREADED:%=test/unit/%)' UNIT_MODULE=$(lastword $(THREADED))
-.PHONY: sanitize sanitize-threads sanitized-programs sanitized-inputs sanitized-tests unit-program
+.PHONY: sanitize sanitize-threads thread-sanitized-program sanitized-tests unit-program
 sanitize: deps-clang  ## starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-tests
 sanitize-threads: deps-clang  ## the unit tests of threads, loops and connections, under ThreadSanitizer
 	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit
-sanitized-programs:
-	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-inputs
+thread-sanitized-program:
 	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit-program
 unit-program: $(UNIT)
-sanitized-inputs: all $(CLIENTS)
-sanitized-tests: sanitized-inputs
+sanitized-tests: all $(CLIENTS)
 	@$(E2E_ENV) test/run $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
