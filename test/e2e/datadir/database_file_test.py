@@ -26,7 +26,10 @@ def write(member, count):
 
 
 def open_files(member):
-    return subprocess.run(["ls", "-l", f"/proc/{member.process.pid}/fd"], capture_output=True, text=True).stdout
+    """The exit code does not count, because a descriptor may be closed during the listing."""
+    listing = subprocess.run(["ls", "-l", f"/proc/{member.process.pid}/fd"], capture_output=True, text=True).stdout
+    assert str(member.data_dir) in listing, listing
+    return listing
 
 
 class Copies(unittest.TestCase):
