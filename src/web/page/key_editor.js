@@ -72,7 +72,8 @@ export class Editor {
     this.input.value = this.codec.text;
     this.news = el('div', 'news');
     this.step = el('div');
-    this.element = h('div', { 'data-key': 'editor' }, this.news, this.step);
+    // The news come last, so that no button moves under the pointer when another client writes.
+    this.element = h('div', { 'data-key': 'editor' }, this.step, this.news);
   }
 
   async start() {

@@ -290,6 +290,14 @@ class Editing(KeyTest):
         writing = {one for one in self.browser.new_buttons() if one[0] in ("Save", "Overwrite", "Undo")}
         self.assertEqual(writing, {("Save", True), ("Overwrite", True), ("Undo", True)})
 
+    def test_the_write_of_another_client_does_not_move_the_buttons(self):
+        self.edit("mine")
+        save = self.browser.find("button", "Save", within=".detail")
+        place = save.rect
+        self.put("theirs")
+        self.browser.wait_for(".key .warning", "has changed")
+        self.assertEqual(save.rect, place)
+
     def test_a_save_is_repeated_after_a_lost_answer(self):
         self.edit("mine")
         self.lose_a_save()
