@@ -36,10 +36,15 @@ Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, Index 
 LogSnapshots::LogSnapshots(Parts parts, Index index)
     : parts_(std::move(parts)), dir_(parts_.environment.files, parts_.config.snap_dir()), index_(index) {}
 
+void LogSnapshots::on_applied(Index index, size_t bytes) {
+  bytes_applied_ += bytes;
+  // What is durable now may be a pause of member/snap/db old, and a snapshot of that would leave these entries in memory.
+  if (bytes_applied_ > limits_.snapshot_after_bytes && forced_ <= index_) force(index);
+}
+
 bool LogSnapshots::is_due(Index index) const {
   if (index <= index_) return false;
-  const bool is_due_by_size = bytes_applied_ > limits_.snapshot_after_bytes || is_full();
-  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_) || is_due_by_size;
+  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_) || is_full();
 }
 
 void LogSnapshots::take_if_due() {

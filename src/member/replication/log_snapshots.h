@@ -47,7 +47,7 @@ class LogSnapshots {
   }
   // The record of a received snapshot is in the WAL.
   void on_received(base::Index index) { index_ = index; }
-  void on_applied(size_t bytes) { bytes_applied_ += bytes; }
+  void on_applied(base::Index index, size_t bytes);
   void take_if_due();
   // Makes the next snapshot due as soon as `index` is durable.
   void force(base::Index index) { forced_ = std::max(forced_, index); }

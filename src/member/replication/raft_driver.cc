@@ -510,7 +510,7 @@ void RaftDriver::apply_some() {
 
 void RaftDriver::apply(const raft::Entry& entry) {
   VERIFY(entry.type != raft::EntryType::kConfChangeV2);  // No etcd writes one (wire-and-disk 4.9).
-  snapshots_->on_applied(entry.payload().size());
+  snapshots_->on_applied(entry.index, entry.payload().size());
   entry.type == raft::EntryType::kConfChange ? apply_conf_change(entry) : parts_.apply(entry);
   // Raft waits for the store before it saves a received snapshot, and before it acts on a new term or membership.
   if (raft_->pending_snapshot() != nullptr || raft_->awaits_change()) wake();

@@ -2,6 +2,7 @@
 // finds it equals the store at the file's index, and it is not older than promised.
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <map>
 #include <set>
 #include <string>
@@ -13,6 +14,7 @@
 #include "sim/harness/sim_member.h"
 #include "storage/bolt/reader.h"
 #include "storage/bolt/tree.h"
+#include "storage/snap/snap.h"
 #include "unit/sized.h"
 
 namespace database_file_test {
@@ -235,24 +237,25 @@ TEST_CASE("database file: steady writes keep it young, and its garbage bounded")
 }
 
 TEST_CASE("database file: its pauses do not delay the snapshots that bound the log in memory") {
-  constexpr size_t kValueBytes = 40'000, kPutsPerSnapshot = 5, kPuts = 100;
+  constexpr size_t kValueBytes = 40'000, kPutsPerSnapshot = 10, kPuts = 200;  // The first publications have no pause.
   member::LogLimits limits = member::log_limits(cluster::plan_memory(0));
   limits.snapshot_after_bytes = kPutsPerSnapshot * kValueBytes;
   member::set_log_limits_for_test(limits);
   Machine machine(config_with(1000), 1);
   machine.start();
   member::set_log_limits_for_test({});
-  const auto files_after_puts = [&machine] {
-    for (size_t i = 0; i < kPuts; ++i) {
-      machine.put("key", std::string(kValueBytes, 'v'));
-      machine.run_for(50ms);
-    }
-    return machine.disk().list(io::parent(kFile)).value().size();
-  };
-  const size_t before = files_after_puts();  // The first publications have no pause.
-  const size_t snapshots = files_after_puts() - before;
-  CHECK(snapshots >= kPuts / kPutsPerSnapshot / 2);
-  CHECK(snapshots <= kPuts / kPutsPerSnapshot + 1);
+  machine.is_checked = false;
+  uint64_t uncovered_max = 0;
+  for (size_t i = 0; i < kPuts; ++i) {
+    machine.put("key", std::string(kValueBytes, 'v'));
+    machine.run_for(50ms);
+    const std::optional<storage::SnapFile> newest = storage::SnapDir(machine.disk(), io::parent(kFile)).load_newest().value();
+    const base::Index applied = machine.node().components().commits.index();
+    if (newest) uncovered_max = std::max(uncovered_max, applied - newest->index);
+  }
+  CHECK(uncovered_max > 0);
+  CHECK(uncovered_max <= kPutsPerSnapshot + 1);
+  CHECK(storage::SnapDir(machine.disk(), io::parent(kFile)).list().value().size() <= kPuts / kPutsPerSnapshot);
 }
 
 TEST_CASE("database file: a defragmentation erases compacted values, and the next one writes nothing") {
