@@ -10,7 +10,7 @@ namespace storage::bolt {
 namespace {
 
 constexpr size_t kAppendBytes = 256u << 10;      // of one write; it stays in the CPU's cache until then
-constexpr uint64_t kAppendSyncBytes = 8u << 20;  // a sync of the Raft log may have to wait for this much
+constexpr uint64_t kAppendSyncBytes = 2u << 20;  // a sync of the Raft log may have to wait for this much
 constexpr uint64_t kGrowthBytes = 6u << 20;
 
 }  // namespace
