@@ -136,11 +136,14 @@ void DatabaseKeeper::begin_erasing_rewrite(uint64_t live_bytes) {
   begin_rewrite(live_bytes);
 }
 
-void DatabaseKeeper::step_rewrite(uint64_t bytes) {
-  if (next_ == nullptr) return;
+std::unique_ptr<io::File> DatabaseKeeper::step_rewrite(uint64_t bytes) {
+  if (next_ == nullptr) return nullptr;
   const base::Result<bool> has_all = next_->copy_revisions(std::max(bytes, 2 * std::exchange(bytes_since_step_, 0)));
-  if (!has_all.ok()) return end_rewrite(has_all.status());
-  if (*has_all && !is_mid_entry_) end_rewrite(finish_rewrite());
+  if (!has_all.ok()) end_rewrite(has_all.status());
+  if (!has_all.ok() || !*has_all || is_mid_entry_) return nullptr;
+  base::Result<std::unique_ptr<io::File>> old = disk_.open(database_.path(), io::OpenMode::kRead);
+  end_rewrite(finish_rewrite());
+  return old.ok() && error_.ok() && !state().is_disk_short ? std::move(*old) : nullptr;
 }
 
 base::Status DatabaseKeeper::finish_rewrite() {

@@ -47,7 +47,8 @@ class DatabaseKeeper {
   // room for two.
   void begin_erasing_rewrite(uint64_t live_bytes);
   // Copies about `bytes`, and twice what the store has taken since the last step, so that it ends under any load.
-  void step_rewrite(uint64_t bytes);
+  // The last step returns the replaced file, unless the disk is short. Closing it frees its space: half a second per gigabyte.
+  std::unique_ptr<io::File> step_rewrite(uint64_t bytes);
 
   // Deletes the file, and ends a rewrite.
   void remove(base::Status why);

@@ -222,16 +222,12 @@ void DatabaseMirror::begin_rewrite(bool is_erasing) {
 
 void DatabaseMirror::step_rewrite() {
   pacer_.begin_step(now());
-  // The last step replaces the file, and the kernel takes half a second to free each gigabyte. So the old file stays open until
-  // the helper thread closes it, unless a defragmentation or a short disk needs the space at once.
+  // The helper thread closes the replaced file, unless a defragmentation waits for its space.
   const auto old = std::make_shared<std::unique_ptr<io::File>>();
   submit(
       [this, old, is_erasing = !erasers_.empty()] {
-        auto file = parts_.environment.files.open(parts_.config.paths().database(), io::OpenMode::kRead);
-        keeper_->step_rewrite(kRewriteStepBytes);
-        const datadir::DatabaseKeeper::State state = keeper_->state();
-        const bool is_replaced = file.ok() && !state.is_rewriting && state.error.ok();
-        if (is_replaced && !is_erasing && !state.is_disk_short) *old = std::move(*file);
+        *old = keeper_->step_rewrite(kRewriteStepBytes);
+        if (is_erasing) old->reset();
       },
       [this, old] {
         step_at_ = now() + pacer_.end_step(now(), parts_.consensus.applied_index().value());
