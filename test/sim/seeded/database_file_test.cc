@@ -237,14 +237,13 @@ TEST_CASE("database file: steady writes keep it young, and its garbage bounded")
 }
 
 TEST_CASE("database file: its pauses do not delay the snapshots that bound the log in memory") {
-  constexpr size_t kValueBytes = 40'000, kPutsPerSnapshot = 10, kPuts = 200;  // The first publications have no pause.
+  constexpr size_t kValueBytes = 4000, kPutsPerSnapshot = 10, kPuts = 200;  // The first publications have no pause.
   member::LogLimits limits = member::log_limits(cluster::plan_memory(0));
   limits.snapshot_after_bytes = kPutsPerSnapshot * kValueBytes;
   member::set_log_limits_for_test(limits);
   Machine machine(config_with(1000), 1);
   machine.start();
   member::set_log_limits_for_test({});
-  machine.is_checked = false;
   uint64_t uncovered_max = 0;
   for (size_t i = 0; i < kPuts; ++i) {
     machine.put("key", std::string(kValueBytes, 'v'));
