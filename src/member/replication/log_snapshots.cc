@@ -36,20 +36,27 @@ Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, Index 
 LogSnapshots::LogSnapshots(Parts parts, Index index)
     : parts_(std::move(parts)), dir_(parts_.environment.files, parts_.config.snap_dir()), index_(index) {}
 
+bool LogSnapshots::request(Index index) {
+  if (requested_ > index_) return false;
+  requested_ = index;
+  return true;
+}
+
 void LogSnapshots::on_applied(Index index, size_t bytes) {
   bytes_applied_ += bytes;
   // What is durable now may be a pause of member/snap/db old, and a snapshot of that would leave these entries in memory.
-  if (bytes_applied_ > limits_.snapshot_after_bytes && forced_ <= index_) force(index);
+  if (bytes_applied_ > limits_.snapshot_after_bytes && request(index)) bytes_applied_ = 0;
 }
 
 bool LogSnapshots::is_due(Index index) const {
   if (index <= index_) return false;
-  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_) || is_full();
+  const auto reaches = [this, index](Index target) { return target > index_ && index >= target; };
+  return index - index_ > parts_.config.snapshot_count || reaches(forced_) || reaches(requested_) || is_full();
 }
 
 void LogSnapshots::take_if_due() {
   if (is_saving_ || parts_.raft.pending_snapshot() != nullptr || !is_due(durable_)) return;
-  bytes_applied_ = 0;
+  if (requested_ <= index_) bytes_applied_ = 0;
   save(make_snap_file());
 }
 

@@ -49,8 +49,10 @@ class LogSnapshots {
   void on_received(base::Index index) { index_ = index; }
   void on_applied(base::Index index, size_t bytes);
   void take_if_due();
-  // Makes the next snapshot due as soon as `index` is durable.
+  // Makes a snapshot due as soon as `index` is durable.
   void force(base::Index index) { forced_ = std::max(forced_, index); }
+  // The same, unless an earlier request is pending: false. Otherwise requests could stay ahead of a slow disk for ever.
+  bool request(base::Index index);
   // A snapshot is due for what is applied, and waits for the engine's next commit.
   bool awaits_commit(base::Index applied) const { return !is_saving_ && is_due(applied); }
 
@@ -75,8 +77,9 @@ class LogSnapshots {
   base::Index durable_;
   base::Term durable_term_;
   base::Index forced_;          // pending while it is above index_
-  uint64_t bytes_applied_ = 0;  // since the last snapshot
+  uint64_t bytes_applied_ = 0;  // since the last snapshot, or the entry that made it due by size
   bool is_saving_ = false;
+  base::Index requested_;  // as forced_
 };
 
 }  // namespace member

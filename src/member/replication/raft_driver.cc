@@ -485,7 +485,7 @@ void RaftDriver::before_dropping_entries(Index last) {
 }
 
 void RaftDriver::shrink_wal() {
-  if (wal_->holds_old_segment()) snapshots_->force(applied());
+  if (wal_->holds_old_segment()) snapshots_->request(applied());
   wal_->purge();
 }
 

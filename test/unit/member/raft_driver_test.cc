@@ -66,7 +66,10 @@ struct Replica {
   }
   void tick() {
     driver.tick();
-    if (!installing && driver.applied() <= driver.saved()) driver.on_durable(driver.applied(), driver.applied_term());
+    if (!installing && driver.applied() <= driver.saved()) {
+      const auto commit = [this, index = driver.applied(), term = driver.applied_term()] { driver.on_durable(index, term); };
+      commit_time > 0ms ? (void)time.loop.after(commit_time, commit) : commit();
+    }
     time.loop.after(100ms, [this] { tick(); });
   }
   void apply(const raft::Entry& entry);
@@ -102,6 +105,7 @@ struct Replica {
   uint64_t checksum = 0, received_checksum = 0;
   bool cut_off = false, installing = false, rejects_snapshots = false;
   bool store_is_full = false;
+  base::Duration commit_time = 0ms;
   std::function<void()> after_turn = [] {};
   Status read_error;
   int snapshots_sent = 0, snapshots_installed = 0;
@@ -109,11 +113,11 @@ struct Replica {
 };
 
 struct Group {
-  Group() {
+  explicit Group(uint64_t log_bytes_max = 40'000, uint64_t snapshot_after_bytes = 10'000) {
     member::set_log_limits_for_test(member::LogLimits{.kept_bytes_max = 20'000,
                                                       .follower_kept_bytes = 0,
-                                                      .bytes_max = 40'000,
-                                                      .snapshot_after_bytes = 10'000,
+                                                      .bytes_max = log_bytes_max,
+                                                      .snapshot_after_bytes = snapshot_after_bytes,
                                                       .catch_up_read_bytes = 4000});
     for (uint64_t number = 1; number <= 3; ++number) replicas.try_emplace(NodeId(number), *this, time, NodeId(number));
     member::set_log_limits_for_test({});
@@ -320,6 +324,25 @@ TEST_CASE("raft driver: the backup keeps the WAL, but neither entries in memory 
   CHECK(leader.driver.log().size_bytes() < 20'000);
   CHECK(leader.driver.log().first_index() + 40 > leader.driver.applied());
   CHECK(leader.machine.wal_segments() > 6);
+}
+
+TEST_CASE("raft driver: new reasons for a snapshot do not postpone the one that waits for a slow store") {
+  constexpr uint64_t kNever = 1'000'000;
+  for (const bool is_disk_short : {false, true}) {
+    CAPTURE(is_disk_short);
+    Group group(kNever, is_disk_short ? kNever : 10'000);
+    for (auto& [id, replica] : group.replicas) {
+      replica.machine.config.snapshot_count = kNever;
+      replica.commit_time = 300ms;
+    }
+    for (int round = 0; round < 30; ++round) {
+      group.write(10);
+      for (auto& [id, replica] : group.replicas) {
+        is_disk_short ? replica.driver.shrink_wal() : replica.driver.force_snapshot(replica.driver.applied());
+      }
+    }
+    for (auto& [id, replica] : group.replicas) CHECK(replica.driver.log().first_index() + 150 > replica.driver.applied());
+  }
 }
 
 TEST_CASE("raft driver: a follower gets a second snapshot if the WAL cannot serve it") {
