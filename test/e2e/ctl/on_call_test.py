@@ -111,14 +111,17 @@ class Incident(unittest.TestCase):
         self.start("--quota-backend-bytes=200000")
         culprit = self.enterContext(Client(self.follower, CULPRIT))
         granted = 0
-        while culprit.grant(100 + granted):
-            granted += 1
+
+        def leak_until_full():
+            """The store counts uncommitted rows at their size in memory, so a commit can make room and end the alarm."""
+            nonlocal granted
+            while culprit.grant(100 + granted):
+                granted += 1
+            report = doctor(self.leader, ROOT)
+            full = [one for one in report["findings"] if one["check"] == "no_space" and "of its quota" in one["what"]]
+            return full if all(member.get("leases") == granted + len(self.good) for member in report["members"]) else None
+        [full] = wait_until("all members have all leases, and the store is full", leak_until_full)
         leases = granted + len(self.good)
-        wait_until("the followers have them all", lambda: all(
-            member.get("leases") in (leases, leases + 1) for member in doctor(self.leader, ROOT)["members"]))
-        report = doctor(self.leader, ROOT)
-        leases = report["members"][0]["leases"]  # A grant that is refused after its commit still counts.
-        [full] = [finding for finding in report["findings"] if finding["check"] == "no_space"]
         self.assertIn(f"mostly for {leases} leases", full["what"])
         self.assertNotIn("compact now", full["advice"])
         self.assertIn(f"\n{leases} leases: ", self.follower.ctl("du", ROOT).stdout)
