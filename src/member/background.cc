@@ -110,7 +110,7 @@ void Background::create_maintenance(const datadir::DataDir& data) {
                .store_used_bytes = parts_.db_size_in_use_bytes,
                .uncommitted_bytes = [this] { return parts_.backend.pending_row_bytes(); },
                .segment_left_bytes = [this] { return parts_.driver->wal_segment_bytes_left(); },
-               .shrink_wal = [this] { parts_.driver->shrink_wal(); },
+               .shrink_wal = [this] { parts_.driver->purge_wal(); },
                .database = database.get()},
       .lacks_successor = parts_.lacks_successor,
   });

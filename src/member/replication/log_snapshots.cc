@@ -36,27 +36,30 @@ Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, Index 
 LogSnapshots::LogSnapshots(Parts parts, Index index)
     : parts_(std::move(parts)), dir_(parts_.environment.files, parts_.config.snap_dir()), index_(index) {}
 
-bool LogSnapshots::request(Index index) {
-  if (requested_ > index_) return false;
-  requested_ = index;
-  return true;
-}
-
+// What is durable now may be a pause of member/snap/db old, and a snapshot of that would leave these entries in memory. A
+// pending index stays, because it could otherwise keep ahead of a slow disk for ever.
 void LogSnapshots::on_applied(Index index, size_t bytes) {
   bytes_applied_ += bytes;
-  // What is durable now may be a pause of member/snap/db old, and a snapshot of that would leave these entries in memory.
-  if (bytes_applied_ > limits_.snapshot_after_bytes && request(index)) bytes_applied_ = 0;
+  if (bytes_applied_ <= limits_.snapshot_after_bytes || due_by_size_ > index_) return;
+  due_by_size_ = index;
+  bytes_applied_ = 0;
+}
+
+// Without space for a snapshot, the rest of the WAL's segment is needed for the alarm and for deletes.
+bool LogSnapshots::is_backlogged() const {
+  return (parts_.raft.committed() > index_ && is_full()) || (parts_.wal.is_full() && !lacks_space_);
 }
 
 bool LogSnapshots::is_due(Index index) const {
   if (index <= index_) return false;
   const auto reaches = [this, index](Index target) { return target > index_ && index >= target; };
-  return index - index_ > parts_.config.snapshot_count || reaches(forced_) || reaches(requested_) || is_full();
+  return index - index_ > parts_.config.snapshot_count || reaches(forced_) || reaches(due_by_size_) || is_full() ||
+         parts_.wal.awaits_snapshot();
 }
 
 void LogSnapshots::take_if_due() {
   if (is_saving_ || parts_.raft.pending_snapshot() != nullptr || !is_due(durable_)) return;
-  if (requested_ <= index_) bytes_applied_ = 0;
+  if (due_by_size_ <= index_) bytes_applied_ = 0;
   save(make_snap_file());
 }
 
@@ -81,7 +84,8 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
   parts_.environment.helper.submit(
       [this, snap, saved, timed] { *saved = timed->save(dir_, *snap, parts_.environment.loop.clock()); },
       [this, snap, saved, timed] {
-        if (saved->code() == base::Code::kResourceExhausted && !is_full()) return retry_later(snap->index, *saved);
+        lacks_space_ = saved->code() == base::Code::kResourceExhausted;
+        if (lacks_space_ && !is_full()) return retry_later(snap->index, *saved);
         is_saving_ = false;
         if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
         timed->record(parts_.environment.metrics);

@@ -15,6 +15,7 @@
 #include "cluster/membership.h"
 #include "member/environment.h"
 #include "member/replication/log_limits.h"
+#include "member/replication/wal_writer.h"
 #include "raft/raft.h"
 #include "storage/snap/snap.h"
 
@@ -31,6 +32,7 @@ class LogSnapshots {
     const Environment& environment;
     const cluster::Membership& membership;
     raft::Raft& raft;
+    const WalWriter& wal;
     // The .snap file is durable; `record` must go into the WAL.
     std::function<void(storage::WalSnapshot record)> on_snapshot_taken;
     // The entries up to `last` are about to leave memory.
@@ -51,13 +53,11 @@ class LogSnapshots {
   void take_if_due();
   // Makes a snapshot due as soon as `index` is durable.
   void force(base::Index index) { forced_ = std::max(forced_, index); }
-  // The same, unless an earlier request is pending: false. Otherwise requests could stay ahead of a slow disk for ever.
-  bool request(base::Index index);
   // A snapshot is due for what is applied, and waits for the engine's next commit.
   bool awaits_commit(base::Index applied) const { return !is_saving_ && is_due(applied); }
 
-  // The log is full, and a snapshot of the committed entries will make room. That needs no other member.
-  bool is_backlogged() const { return parts_.raft.committed() > index_ && is_full(); }
+  // The log is full, in memory or on disk, and a snapshot of the committed entries will make room. That needs no other member.
+  bool is_backlogged() const;
 
  private:
   bool is_full() const { return memory_bytes_of(log_) >= limits_.bytes_max; }
@@ -76,10 +76,10 @@ class LogSnapshots {
   base::Index index_;  // of the newest snapshot
   base::Index durable_;
   base::Term durable_term_;
-  base::Index forced_;          // pending while it is above index_
-  uint64_t bytes_applied_ = 0;  // since the last snapshot, or the entry that made it due by size
+  base::Index forced_, due_by_size_;  // each is pending while it is above index_
+  uint64_t bytes_applied_ = 0;        // since the last snapshot, or since due_by_size_
   bool is_saving_ = false;
-  base::Index requested_;  // as forced_
+  bool lacks_space_ = false;  // for the last .snap file
 };
 
 }  // namespace member

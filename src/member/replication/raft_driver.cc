@@ -130,7 +130,8 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
                              .on_batch_saved = std::bind_front(&RaftDriver::on_batch_saved, this),
                              .on_snapshot_saved = std::bind_front(&RaftDriver::on_snapshot_saved, this),
                              .wal_needed_from = [this] { return catch_up_.needed_from(); },
-                             .store_bytes = parts_.store_bytes};
+                             .store_bytes = parts_.store_bytes,
+                             .on_purged = [this] { wake(); }};
   wal_ = std::make_unique<WalWriter>(std::move(wal_parts), std::move(data.wal), data.log.state, data.snapshot);
   elections_ = std::make_unique<Elections>(Elections::Parts{.config = config_,
                                                             .environment = environment_,
@@ -142,6 +143,7 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
                                      .environment = environment_,
                                      .membership = membership_,
                                      .raft = *raft_,
+                                     .wal = *wal_,
                                      .on_snapshot_taken = std::bind_front(&RaftDriver::on_snapshot_taken, this),
                                      .before_dropping = std::bind_front(&RaftDriver::before_dropping_entries, this)};
   snapshots_ = std::make_unique<LogSnapshots>(std::move(snapshot_parts), data.snapshot.index);
@@ -282,7 +284,10 @@ bool RaftDriver::reaches_leader() const {
 }
 
 bool RaftDriver::full() const { return raft_->unapplied_bytes() >= memory_.uncommitted; }
-bool RaftDriver::has_room() const { return raft_->unapplied_bytes() < memory_.uncommitted / 2 && !is_backlogged(); }
+
+bool RaftDriver::has_room() const {
+  return raft_->unapplied_bytes() < std::min(memory_.uncommitted / 2, wal_->new_bytes_max()) && !is_backlogged();
+}
 
 bool RaftDriver::waits_for_wal() const {
   return saved() < log().last_index() || (raft_->role() == raft::Role::kCandidate && raft_->has_unsaved());
@@ -484,11 +489,6 @@ void RaftDriver::before_dropping_entries(Index last) {
   wake();  // Proposals and appends may have waited for the room.
 }
 
-void RaftDriver::shrink_wal() {
-  if (wal_->holds_old_segment()) snapshots_->request(applied());
-  wal_->purge();
-}
-
 void RaftDriver::restart_wal(std::function<void()> done) {
   wal_->restart_soon(std::move(done));
   wake();
@@ -639,7 +639,7 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
       continue;
     }
     // An append that cannot be held is dropped, and the leader sends it again.
-    const bool needs_room = message.type == raft::MessageType::kApp && !message.entries.empty() && is_backlogged();
+    const bool needs_room = message.type == raft::MessageType::kApp && !message.entries.empty() && !has_room_for_append();
     if (needs_room || is_early_append(message)) {
       if (!early_appends_.full()) hold_early_append(std::move(message));
       continue;
@@ -670,8 +670,8 @@ void RaftDriver::expire_early_appends_later() {
 }
 
 void RaftDriver::step_early_appends(Index last) {
-  if (early_appends_.empty() || is_backlogged()) return;
-  while (std::optional<raft::Message> append = early_appends_.take(last)) {
+  if (early_appends_.empty()) return;
+  while (std::optional<raft::Message> append = has_room_for_append() ? early_appends_.take(last) : std::nullopt) {
     raft_->receive(std::move(*append));
     last = std::max(last, log().last_index());
   }

@@ -199,8 +199,8 @@ class RaftDriver final : public peer::Events {
   void on_durable(base::Index index, base::Term term);
   // Takes a snapshot as soon as `index` is durable. After a downgrade, the older etcd cannot replay that entry.
   void force_snapshot(base::Index index) { snapshots_->force(index); }
-  // For a short disk: releases and purges old WAL segments without waiting for the next regular snapshot.
-  void shrink_wal();
+  // If that finds the disk short, old WAL segments are from then on released without waiting for a regular snapshot.
+  void purge_wal() { wal_->purge(); }
   // For a damaged WAL: writes the log in memory to a new segment, and sets the older ones aside.
   void restart_wal(std::function<void()> done);
   uint64_t wal_segment_bytes_left() const;
@@ -239,6 +239,7 @@ class RaftDriver final : public peer::Events {
   HeldProposals::Held hold_forwarded(raft::Message message);
   void propose_or_hold_change(HeldProposals::Held held, const raft::ConfChange& change);
   bool is_backlogged() const { return snapshots_->is_backlogged(); }
+  bool has_room_for_append() const { return !is_backlogged() && !wal_->is_behind(); }
   bool accepts_sender(const raft::Message& message) const;
   bool is_early_append(const raft::Message& message) const;
   void hold_early_append(raft::Message message);

@@ -6,7 +6,6 @@
 #include "base/brief_log.h"
 #include "base/log.h"
 #include "base/verify.h"
-#include "datadir/data_dir.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/log_repair.h"
 #include "member/metrics.h"
@@ -165,8 +164,8 @@ void WalWriter::release_segments(const Job& job) {
         if (!released.ok()) base::log::warn("failed to release WAL files", {{"error", released}});
         *first_locked = wal_->first_locked();
       },
-      [this, first_locked] {
-        first_locked_ = *first_locked;
+      [this, first_locked, index = job.record->index] {
+        released_ = {index, *first_locked};
         purge();
       });
 }
@@ -175,18 +174,38 @@ void WalWriter::release_segments(const Job& job) {
 void WalWriter::purge() {
   if (parts_.config.max_wals == 0) return;
   const size_t held_max = storage::wal_segments_held_max(parts_.store_bytes());
-  const auto remove = [this, first_locked = first_locked_, needed = parts_.wal_needed_from(), held_max] {
+  const auto is_short = std::make_shared<bool>(false);
+  const auto remove = [this, first_locked = released_.first_locked, needed = parts_.wal_needed_from(), held_max, is_short] {
     const std::string dir = parts_.config.effective_wal_dir();
     const base::Result<uint64_t> room = parts_.environment.files.free_bytes(dir);
-    const bool is_short =
-        room.ok() && *room < storage::kWalShortDiskSegments * datadir::wal_options(parts_.config).segment_bytes;
-    const size_t keep_count = is_short ? 1 : parts_.config.max_wals;
+    *is_short = room.ok() && *room < storage::kWalShortDiskSegments * wal_->segment_bytes();
+    const size_t keep_count = *is_short ? 1 : parts_.config.max_wals;
     Status purged = storage::Wal::purge(parts_.environment.files, dir, keep_count, first_locked, needed, held_max).status();
-    if (purged.ok() && is_short) purged = storage::Wal::drop_surplus_spare(parts_.environment.files, dir);
+    if (purged.ok() && *is_short) purged = storage::Wal::drop_surplus_spare(parts_.environment.files, dir);
     if (purged.ok()) return base::log::notice_end("WAL purge", "WAL files are purged again");
     base::log::warn("failed to purge WAL files", {{"error", purged}, base::log::begins("WAL purge")});
   };
-  parts_.environment.helper.submit(remove, [] {});
+  parts_.environment.helper.submit(remove, [this, release = released_, is_short] {
+    purged_ = release;
+    is_disk_short_ = *is_short;
+    parts_.on_purged();
+  });
+}
+
+// Under a light load, the space is recycled long before the current segment is filled that far.
+bool WalWriter::is_full() const {
+  return is_disk_short_ && purged_.first_locked < wal_->sequence() && parts_.raft.committed() > purged_.snapshot &&
+         wal_->bytes_left() < wal_->segment_bytes() - new_bytes_max();
+}
+
+bool WalWriter::is_behind() const {
+  if (!is_disk_short_) return false;
+  const raft::Log& log = parts_.raft.log();
+  uint64_t bytes = 0;
+  for (base::Index index = std::max(parts_.raft.saved() + 1, log.first_index()); index <= log.last_index(); ++index) {
+    bytes += log.at(index).payload().size();
+  }
+  return bytes >= new_bytes_max();
 }
 
 // While no batch waits, the WAL is zero-filled ahead of the writer, one slice at a time.

@@ -29,6 +29,8 @@ class WalWriter {
     // Segments with entries from this index on are not purged, up to storage::wal_segments_held_max().
     std::function<base::Index()> wal_needed_from;
     std::function<uint64_t()> store_bytes;
+    // awaits_snapshot() and is_full() may have changed.
+    std::function<void()> on_purged;
   };
 
   // `state`: the hard state in `wal`. `snapshot`: where it was opened.
@@ -49,8 +51,14 @@ class WalWriter {
   void on_snapshot_installed();
   // Removes released segments beyond --max-wals, or all of them on a short disk, that the owner does not need.
   void purge();
-  // A segment before the current one waits for a snapshot that releases it.
-  bool holds_old_segment() const { return first_locked_ < wal_->sequence(); }
+  // The disk is short, so the next segment may need the space of an older one, which only a snapshot releases.
+  bool awaits_snapshot() const { return is_disk_short_ && released_.first_locked < wal_->sequence(); }
+  // New entries must wait until that space is recycled. That takes only a snapshot of committed entries, and no other member.
+  bool is_full() const;
+  // The bytes of new entries that may be in progress. A segment grows beyond its size by the batch that fills it.
+  uint64_t new_bytes_max() const { return is_disk_short_ ? wal_->segment_bytes() / 4 : UINT64_MAX; }
+  // That many are unsaved.
+  bool is_behind() const;
   uint64_t bytes_left_in_segment() const { return wal_->bytes_left(); }
 
   // How long recent batches took. It follows a slower batch at once, and faster ones gradually.
@@ -62,6 +70,11 @@ class WalWriter {
 
  private:
   struct Job;
+  struct Release {
+    base::Index snapshot;       // the one that caused it
+    uint64_t first_locked = 0;  // segments with a lower sequence number are released
+  };
+
   void fill(Job& job, raft::Save save);
   void write(Job& job);
   void finish_batch();
@@ -83,7 +96,9 @@ class WalWriter {
   bool save_commit_ = false;
   base::Instant batch_began_{};
   base::Duration batch_time_{0};
-  uint64_t first_locked_ = 0;  // segments with a lower sequence number are released
+  Release released_{.snapshot = snapshot_.index};
+  Release purged_ = released_;  // the newest one after which a purge has ended
+  bool is_disk_short_ = false;  // at that purge
   [[no_unique_address]] base::failpoint::Gate after_save_;
 };
 

@@ -187,6 +187,7 @@ class Wal {
   // The segment that the next batch goes to, and how much more fits into it.
   uint64_t sequence() const { return encode_sequence_; }
   uint64_t bytes_left() const { return options_.segment_bytes - std::min(options_.segment_bytes, encode_offset_); }
+  uint64_t segment_bytes() const { return options_.segment_bytes; }  // any thread
 
   // --- disk thread ---
   // Writes the batch and syncs it if it must be; goes on to a new segment when this one is full. `written` is called between

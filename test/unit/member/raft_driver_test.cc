@@ -18,6 +18,8 @@ using base::Result;
 using base::Status;
 using namespace std::chrono_literals;
 
+constexpr uint64_t kNever = 1'000'000'000;  // as a limit
+
 struct Group;
 
 class FakeBody final : public peer::SnapshotBody {
@@ -48,13 +50,13 @@ struct FakeTransport final : peer::Transport {
 };
 
 struct Replica {
-  Replica(Group& group, Time& shared_time, NodeId id)
+  Replica(Group& group, Time& shared_time, NodeId id, uint64_t segment_bytes)
       : time(shared_time), transport(group, id), machine(time, id.value(), &transport), membership(backend, id, 1, 1) {
     machine.config.snapshot_count = 20;
     machine.config.snapshot_catchup_entries = 5;
     machine.config.max_wals = 1;
     datadir::DataDir data;
-    data.wal = machine.create_wal();
+    data.wal = machine.create_wal(segment_bytes);
     for (uint64_t number = 1; number <= 3; ++number) {
       cluster::Member& member = data.bootstrap_members.emplace_back();
       member.id = NodeId(number);
@@ -71,6 +73,13 @@ struct Replica {
       commit_time > 0ms ? (void)time.loop.after(commit_time, commit) : commit();
     }
     time.loop.after(100ms, [this] { tick(); });
+  }
+  void shrink_disk(uint64_t bytes) {
+    machine.disk.set_capacity(bytes);
+    // The .snap files are nearly as large as the segments of these tests.
+    after_turn = [this] { (void)storage::SnapDir(machine.disk, machine.config.snap_dir()).purge(1); };
+    driver.purge_wal();
+    time.run_for(100ms);
   }
   void apply(const raft::Entry& entry);
   raft::ConfChange apply_conf_change(const raft::Entry& entry);
@@ -113,13 +122,16 @@ struct Replica {
 };
 
 struct Group {
-  explicit Group(uint64_t log_bytes_max = 40'000, uint64_t snapshot_after_bytes = 10'000) {
+  explicit Group(uint64_t log_bytes_max = 40'000, uint64_t snapshot_after_bytes = 10'000,
+                 uint64_t segment_bytes = kSegmentBytes) {
     member::set_log_limits_for_test(member::LogLimits{.kept_bytes_max = 20'000,
                                                       .follower_kept_bytes = 0,
                                                       .bytes_max = log_bytes_max,
                                                       .snapshot_after_bytes = snapshot_after_bytes,
                                                       .catch_up_read_bytes = 4000});
-    for (uint64_t number = 1; number <= 3; ++number) replicas.try_emplace(NodeId(number), *this, time, NodeId(number));
+    for (uint64_t number = 1; number <= 3; ++number) {
+      replicas.try_emplace(NodeId(number), *this, time, NodeId(number), segment_bytes);
+    }
     member::set_log_limits_for_test({});
     REQUIRE(time.run_until([this] { return leader() != nullptr; }));
     time.run_for(1s);
@@ -135,6 +147,13 @@ struct Group {
       REQUIRE(leader() != nullptr);
       REQUIRE(leader()->driver.propose(entry_at(0, 0, 500 + time.rng.below(100)).data).ok());
       time.run_for(10ms);
+    }
+  }
+  // A commit takes as long as 30 writes, and the number of entries triggers no snapshot.
+  void slow_down_stores() {
+    for (auto& [id, replica] : replicas) {
+      replica.machine.config.snapshot_count = kNever;
+      replica.commit_time = 300ms;
     }
   }
   // Cuts a follower off until the leader has dropped the entries that it needs next.
@@ -327,22 +346,67 @@ TEST_CASE("raft driver: the backup keeps the WAL, but neither entries in memory 
 }
 
 TEST_CASE("raft driver: new reasons for a snapshot do not postpone the one that waits for a slow store") {
-  constexpr uint64_t kNever = 1'000'000;
-  for (const bool is_disk_short : {false, true}) {
-    CAPTURE(is_disk_short);
-    Group group(kNever, is_disk_short ? kNever : 10'000);
-    for (auto& [id, replica] : group.replicas) {
-      replica.machine.config.snapshot_count = kNever;
-      replica.commit_time = 300ms;
-    }
-    for (int round = 0; round < 30; ++round) {
-      group.write(10);
-      for (auto& [id, replica] : group.replicas) {
-        is_disk_short ? replica.driver.shrink_wal() : replica.driver.force_snapshot(replica.driver.applied());
-      }
-    }
-    for (auto& [id, replica] : group.replicas) CHECK(replica.driver.log().first_index() + 150 > replica.driver.applied());
+  Group group(kNever);
+  group.slow_down_stores();
+  for (int round = 0; round < 30; ++round) {
+    group.write(10);
+    for (auto& [id, replica] : group.replicas) replica.driver.force_snapshot(replica.driver.applied());
   }
+  for (auto& [id, replica] : group.replicas) CHECK(replica.driver.log().first_index() + 150 > replica.driver.applied());
+}
+
+TEST_CASE("raft driver: on a disk for two WAL segments, a flood waits until the older one is recycled") {
+  constexpr uint64_t kLargeSegmentBytes = 16 * kSegmentBytes;
+  Group group(kNever, kNever, kLargeSegmentBytes);
+  group.slow_down_stores();
+  for (auto& [id, replica] : group.replicas) replica.shrink_disk(kLargeSegmentBytes * 11 / 4);
+  const base::Index before = group.leader()->driver.applied();
+  for (int written = 0; written < 400; ++written) {
+    REQUIRE(group.time.run_until([&group] { return group.leader()->driver.has_room(); }));
+    REQUIRE(group.leader()->driver.propose(entry_at(0, 0, 8000).data).ok());
+    group.time.run_for(100us);  // A message for each, because a real one is much smaller than a segment.
+  }
+  CHECK(group.time.run_until([&] { return group.leader()->driver.applied() == before + 400; }));
+  CHECK(group.converges());
+}
+
+TEST_CASE("raft driver: a follower with a short disk takes no entries until its old WAL segment is recycled") {
+  Group group(kNever, kNever);
+  group.slow_down_stores();
+  Replica& follower = group.replicas.at(group.leader() == &group.replicas.begin()->second ? NodeId(2) : NodeId(1));
+  follower.shrink_disk(4 * kSegmentBytes);
+  follower.store_is_full = true;
+  group.write(50);
+  CHECK(follower.driver.saved() + 10 < group.leader()->driver.saved());
+  follower.store_is_full = false;
+  CHECK(group.converges());
+}
+
+TEST_CASE("raft driver: writes do not wait for the WAL if") {
+  Group group(kNever, kNever);
+  group.slow_down_stores();
+  Replica& leader = *group.leader();
+  base::Duration pause = 10ms;
+  int count = 100;
+  SUBCASE("its disk has room") { leader.driver.purge_wal(); }
+  SUBCASE("the snapshot keeps up") {
+    leader.shrink_disk(4 * kSegmentBytes);
+    pause = 200ms;
+  }
+  SUBCASE("no snapshot can be saved, so that deletes still get through") {
+    group.write(45);
+    REQUIRE(leader.machine.wal_segments() == 2);
+    leader.machine.disk.set_capacity(0);
+    leader.driver.purge_wal();
+    group.time.run_for(1s);
+    count = 5;
+  }
+  for (int i = 0; i < count; ++i) {
+    CHECK(leader.driver.has_room());
+    group.write(1);
+    group.time.run_for(pause);
+  }
+  CHECK(group.converges());
 }
 
 TEST_CASE("raft driver: a follower gets a second snapshot if the WAL cannot serve it") {

@@ -47,8 +47,8 @@ struct Machine {
     config.data_dir = "/data";
     REQUIRE(io::make_dirs(disk, config.snap_dir()).ok());
   }
-  std::unique_ptr<storage::Wal> create_wal() {
-    auto wal = storage::Wal::create(disk, config.effective_wal_dir(), "metadata", {kSegmentBytes, false});
+  std::unique_ptr<storage::Wal> create_wal(uint64_t segment_bytes = kSegmentBytes) {
+    auto wal = storage::Wal::create(disk, config.effective_wal_dir(), "metadata", {segment_bytes, false});
     REQUIRE(wal.ok());
     return std::move(*wal);
   }

@@ -46,7 +46,8 @@ struct Writer {
                             .on_batch_saved = std::bind_front(&Writer::on_batch_saved, this),
                             .on_snapshot_saved = [this](const raft::Snapshot& snapshot) { received = snapshot.index; },
                             .wal_needed_from = [this] { return needed_from; },
-                            .store_bytes = [this] { return store_bytes; }},
+                            .store_bytes = [this] { return store_bytes; },
+                            .on_purged = [] {}},
                            machine.create_wal(),
                            {},
                            {}};
