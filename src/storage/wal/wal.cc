@@ -57,7 +57,10 @@ Status make_spare(io::Disk& disk, const std::string& dir) {
   {
     Result<std::unique_ptr<io::File>> file = disk.open(old, io::OpenMode::kReadWrite);
     if (!file.ok()) return file.status();
-    done = io::clear_in_slices(**file);
+    const Result<uint64_t> size = (*file)->size();
+    done = size.ok() ? io::clear_in_slices(**file) : size.status();
+    // A segment grows by the batch that fills it. A short disk has no room for that excess twice.
+    if (done.ok() && *size > kWalSegmentBytes) done = (*file)->truncate(kWalSegmentBytes);
     if (done.ok()) done = (*file)->sync();
   }
   return done.ok() ? disk.rename(old, io::join(dir, kSpareName)) : io::remove_in_slices(disk, old);

@@ -67,7 +67,7 @@ std::unique_ptr<Wal> create(io::Disk& disk, const WalOptions& options = {}) {
 }
 
 std::pair<std::unique_ptr<Wal>, WalContents> open_wal(io::Disk& disk, const WalOptions& options = {}, Index index = Index(0),
-                                                  Term term = Term(0)) {
+                                                      Term term = Term(0)) {
   auto opened = Wal::open(disk, kWalDir, index, term, options);
   REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
   return std::move(*opened);
@@ -605,6 +605,17 @@ TEST_CASE("wal: old segments are released and purged from the oldest on") {
   CHECK(purge(disk, *log, 0) == 3);
   CHECK(Wal::open(disk, kWalDir, Index(1), Term(1), small_segments()).status().code() == Code::kDataLoss);
   CHECK(*disk.list(kWalDir) == std::vector<std::string>{names.back(), "spare.tmp"});
+}
+
+TEST_CASE("wal: a recycled segment gives back what its last batch added to its size") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  auto log = create(disk);
+  const WalEntry large = entry(1, 1, std::string(storage::kWalSegmentBytes + 100'000, 'x'));
+  REQUIRE(save(*log, {large}, {Term(1), NodeId(1), Index(1)}).ok());
+  REQUIRE(log->release_to(Index(3)).ok());
+  REQUIRE(purge(disk, *log, 1) == 1);
+  CHECK(disk.open(io::join(kWalDir, "spare.tmp"), io::OpenMode::kRead).value()->size().value() == storage::kWalSegmentBytes);
 }
 
 TEST_CASE("wal: an old segment counts as the space of the next one at every step of its recycling") {
