@@ -1,7 +1,6 @@
 #include "net/turn_meter.h"
 
 #include <algorithm>
-#include <ctime>
 #include <utility>
 
 #include "base/clock.h"
@@ -21,12 +20,6 @@ struct Meter {
 
 thread_local Meter t_meter;
 
-base::Duration thread_cpu_time() {
-  timespec time{};
-  (void)::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
-}
-
 }  // namespace
 
 void end_measured_turn() {
@@ -37,7 +30,7 @@ void end_measured_turn() {
   base::Duration cpu = took;
   meter.since_read += took;
   if (meter.since_read >= kCpuTimeInterval) {
-    const base::Duration before = std::exchange(meter.cpu_time, thread_cpu_time());
+    const base::Duration before = std::exchange(meter.cpu_time, base::RealClock().thread_cpu_time());
     if (took >= kCpuTimeInterval) cpu = std::min(took, meter.cpu_time - before);
     meter.since_read = {};
   }
@@ -45,7 +38,7 @@ void end_measured_turn() {
 }
 
 void measure_turns(asio::io_context& loop, base::metrics::Histogram* turns, base::metrics::Histogram* turn_cpu_times) {
-  t_meter = {&loop, turns, turn_cpu_times, thread_cpu_time()};
+  t_meter = {&loop, turns, turn_cpu_times, base::RealClock().thread_cpu_time()};
 }
 
 void stop_measuring_turns() { t_meter = {}; }

@@ -33,6 +33,12 @@ constexpr size_t kResponseAverageWeight = 8;
 constexpr size_t kIdleCallsMax = 2048;
 constexpr size_t kNearlyEmptyRequests = 64;  // so few do not lengthen a request noticeably
 
+// Grows while this thread is preempted or throttled. A client that was charged for such a pause would wait for seconds.
+// `now` is when the next start begins, so that a pause in this system call is subtracted from that start.
+base::Duration time_off_cpu(const base::Clock& clock, base::Instant now) {
+  return now.time_since_epoch() - clock.thread_cpu_time();
+}
+
 bool is_large_write(const Demand& demand) { return demand.lane == Lane::kWrite && demand.bytes > kSmallWriteBytes; }
 
 }  // namespace
@@ -264,8 +270,9 @@ void Admission::dispatch(LaneState& state) {
   state.spent = {};
   if (std::exchange(state.may_resume, false)) state.queue.resume_all();
   if (state.queue.size() == 0) return;
-  base::Duration spent{};
-  for (base::Instant began = clock_.now(); state.queue.ready() && has_room(state);) {
+  base::Instant began = clock_.now();
+  base::Duration spent{}, off_cpu = time_off_cpu(clock_, began);
+  while (state.queue.ready() && has_room(state)) {
     if (spent >= kLaneSlice) {
       schedule();
       break;
@@ -287,8 +294,11 @@ void Admission::dispatch(LaneState& state) {
     const base::Instant ended = clock_.now();
     const base::Duration took = ended - std::exchange(began, ended);
     spent += std::max(took, kStartTimeMin);
+    if (took <= kUnchargedTime) continue;
+    const base::Duration off_cpu_before = std::exchange(off_cpu, time_off_cpu(clock_, ended));
+    const base::Duration used = took - (off_cpu - off_cpu_before);
     // The flow may have been released by now, but only tick() forgets flows.
-    if (took > kUnchargedTime) state.queue.charge(taken.flow, static_cast<uint64_t>(took / kTimePerCost));
+    if (used > kUnchargedTime) state.queue.charge(taken.flow, static_cast<uint64_t>(used / kTimePerCost));
   }
   if (state.queue.size() > 0) schedule_poll();
 }

@@ -17,11 +17,23 @@ class SimClock final : public base::Clock {
   explicit SimClock(base::Instant start) : now_(start) {}
   base::Instant now() const override { return now_; }
   int64_t unix_ns() const override { return 1'700'000'000'000'000'000 + now_.time_since_epoch().count(); }
+  base::Duration thread_cpu_time() const override {
+    on_cpu_time_read();
+    return now_.time_since_epoch() - paused_;
+  }
   void set(base::Instant now) { now_ = now; }
   void advance(base::Duration time) { now_ += time; }
+  // Time passes while the thread gets no CPU.
+  void pause(base::Duration time) {
+    now_ += time;
+    paused_ += time;
+  }
+
+  std::function<void()> on_cpu_time_read = [] {};
 
  private:
   base::Instant now_{std::chrono::seconds(1)};
+  base::Duration paused_{0};
 };
 
 class SimLoop final : public base::Loop {

@@ -29,10 +29,14 @@ struct AdmissionRig {
     std::map<std::string, size_t> refused;  // by error text
     bool cancelled = false, needs_leader = false, is_built_whole = false;
     const rpc::MemoryAccount* account = nullptr;
+    std::function<void()> on_start = [] {};  // of a queued request
   };
   struct Request final : Admission::Job {
     explicit Request(Client& of) : client(of) {}
-    void start(Admission::Slot slot) override { client.running.push_back(std::move(slot)); }
+    void start(Admission::Slot slot) override {
+      client.running.push_back(std::move(slot));
+      client.on_start();
+    }
     void refuse(base::Status why) override { ++client.refused[std::string(why.text())]; }
     bool abandoned() const override { return client.cancelled; }
     bool needs_leader() const override { return client.needs_leader; }
@@ -114,6 +118,35 @@ TEST_CASE("admission: a flood gets one batch, and the first free slot goes to an
     CHECK(rig.clients["a:3"].running.size() == 3);
     CHECK(flood.refused.empty());
   }
+}
+
+TEST_CASE("admission: a client is charged for the CPU time of its starts, and not for pauses of the process") {
+  constexpr auto kTime = std::chrono::milliseconds(1);
+  for (const bool is_pause : {false, true}) {
+    CAPTURE(is_pause);
+    AdmissionRig rig;
+    rig.has_room = false;
+    AdmissionRig::Client& slow = rig.send("a:1", Lane::kWrite, 1000);
+    const AdmissionRig::Client& other = rig.send("a:2", Lane::kWrite, 1000);
+    slow.on_start = [&] { is_pause ? rig.clock.pause(kTime) : rig.clock.advance(kTime); };
+    rig.has_room = true;
+    while (slow.running.size() + other.running.size() < kWriteLimits.batch_requests) rig.loop.step();
+    CHECK((is_pause ? 2 * slow.running.size() > other.running.size() : 100 * slow.running.size() < other.running.size()));
+  }
+}
+
+TEST_CASE("admission: a pause while the CPU time is read is not charged to the next start") {
+  AdmissionRig rig;
+  rig.has_room = false;
+  AdmissionRig::Client& first = rig.send("a:1", Lane::kWrite, 1000);
+  AdmissionRig::Client& second = rig.send("a:2", Lane::kWrite, 1000);
+  first.on_start = second.on_start = [&rig] { rig.clock.advance(std::chrono::microseconds(30)); };
+  rig.clock.on_cpu_time_read = [&] {
+    if (first.running.size() + second.running.size() == 1) rig.clock.pause(std::chrono::milliseconds(100));
+  };
+  rig.has_room = true;
+  while (first.running.size() + second.running.size() < kWriteLimits.batch_requests) rig.loop.step();
+  CHECK(std::min(first.running.size(), second.running.size()) > kWriteLimits.batch_requests / 3);
 }
 
 TEST_CASE("admission: while no write finishes, further batches start up to a bound") {
