@@ -67,7 +67,7 @@ std::unique_ptr<Wal> create(io::Disk& disk, const WalOptions& options = {}) {
 }
 
 std::pair<std::unique_ptr<Wal>, WalContents> open_wal(io::Disk& disk, const WalOptions& options = {}, Index index = Index(0),
-                                                      Term term = Term(0)) {
+                                                  Term term = Term(0)) {
   auto opened = Wal::open(disk, kWalDir, index, term, options);
   REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
   return std::move(*opened);
